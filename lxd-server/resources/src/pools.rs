@@ -41,6 +41,7 @@ impl ObjectKind for Pools {
         references: references::pools,
         url: paths::STORAGE_POOLS,
         internal_url: |name| paths::internal_storage_pool(name),
+        event_source: |name| paths::storage_pool(name),
         is_member_specific: |_, key| pool::is_member_key(key),
         needs_definition: |_| true,
         check: |_, driver, config| {
@@ -61,6 +62,10 @@ impl ObjectKind for Pools {
     type Request = PoolsPost;
     type Shown = Pool;
     type Lookups = ();
+
+    fn name(request: &PoolsPost) -> &str {
+        &request.name
+    }
 
     fn validate(request: PoolsPost) -> Result<Requested> {
         let PoolsPost { mut config, description, name, driver } = request;

@@ -2,13 +2,11 @@
 
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
-use serde_json::{Map, Value};
 
 use crate::http::extract::Query;
 use lxd_member::access::Caller;
 use lxd_member::context::Context;
 use lxd_member::error::{Error, Result};
-use lxd_resources::model::projects;
 use lxd_resources::networks::scoped::{self, Scope};
 
 /// A caller, with the networks that the project of its request uses.
@@ -36,18 +34,5 @@ impl Changer {
     /// Returns the key of the network or ACL with this name.
     pub(super) fn key(&self, name: &str) -> String {
         self.scope.key(name)
-    }
-
-    /// Publishes a lifecycle event for the object at `path`, and returns its URL.
-    pub(super) fn publish(
-        &self,
-        ctx: &Context,
-        action: &str,
-        path: String,
-        context: Option<Map<String, Value>>,
-    ) -> String {
-        let url = projects::url(path, self.scope.project());
-        ctx.events.lifecycle_in(self.scope.project(), action, &url, &self.caller, context);
-        url
     }
 }

@@ -2,7 +2,6 @@
 
 use axum::extract::State;
 use axum::response::Response;
-use serde_json::Map;
 use shared_api::config;
 use shared_api::name::NetworkName;
 use shared_api::networks::{
@@ -13,7 +12,7 @@ use shared_api::projects;
 
 use super::network_changes::Changer;
 use crate::http::etag::{ETag, IfMatch};
-use crate::http::extract::{Body, Path, Query};
+use crate::http::extract::{Body, EditBody, Path, Query};
 use crate::http::owner::Owner;
 use crate::http::respond::{Created, Empty, Sync, Tagged, listing};
 use crate::http::routing::{self, Router, Scope, get, post, put};
@@ -21,12 +20,13 @@ use lxd_member::access::{Action, Caller, Entity, EntityType, Object, authorize};
 use lxd_member::context::Context;
 use lxd_member::error::{Error, Result};
 use lxd_resources::everywhere::{self, Patch, Update};
+use lxd_resources::model::edit::Edit;
 use lxd_resources::model::policy::Policy;
 use lxd_resources::networks::{Networks, allocations, leases, rename, scoped, state};
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {
-    let change = put(replace).patch(patch).post(rename);
+    let change = put(update).patch(update).post(rename);
     let one = Router::new(Scope::Network)
         .hosted()
         .route(paths::NETWORK, get(show).needs(Action::View))
@@ -75,10 +75,7 @@ async fn create(
     let location = scoped::url(&request.name);
     match query.target() {
         Some(target) => scoped::define(&ctx, target, request).await?,
-        None => {
-            everywhere::create::<Networks>(&ctx, request).await?;
-            changer.publish(&ctx, "network-created", paths::network(name), None);
-        }
+        None => everywhere::create::<Networks>(&ctx, changer.caller(), request).await?,
     }
     Ok(Created { location })
 }
@@ -95,46 +92,28 @@ async fn show(
     Ok(Tagged(seen_by(&caller, network), tag))
 }
 
-async fn replace(
+async fn update(
     changer: Changer,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     query: Query,
     condition: IfMatch,
-    Body(request): Body<NetworkPut>,
+    EditBody(edit): EditBody<NetworkPut, Patch>,
 ) -> Result<Empty> {
-    let update = Update::Replace(request.config, request.description);
-    change(&ctx, &changer, &name, &query, &condition, update).await
-}
-
-async fn patch(
-    changer: Changer,
-    State(ctx): State<Context>,
-    Path(name): Path<String>,
-    query: Query,
-    condition: IfMatch,
-    Body(request): Body<Patch>,
-) -> Result<Empty> {
-    change(&ctx, &changer, &name, &query, &condition, Update::Patch(request)).await
-}
-
-async fn change(
-    ctx: &Context,
-    changer: &Changer,
-    name: &str,
-    query: &Query,
-    condition: &IfMatch,
-    update: Update,
-) -> Result<Empty> {
+    let update = match edit {
+        Edit::Replace(new) => Update::Replace(new.config, new.description),
+        Edit::Patch(patch) => Update::Patch(patch),
+    };
     let (Update::Replace(requested, _) | Update::Patch(Patch { config: requested, .. })) =
         update.clone();
+
+    let who = changer.caller();
+    let key = changer.key(&name);
     let unchanged = |network: &Network| {
         condition.check(&tag(network))?;
-        check_keys(changer.caller(), query, &network.config, &requested)
+        check_keys(who, &query, &network.config, &requested)
     };
-    everywhere::update::<Networks>(ctx, &changer.key(name), query.target(), unchanged, update)
-        .await?;
-    changer.publish(ctx, "network-updated", paths::network(name), None);
+    everywhere::update::<Networks>(&ctx, who, &key, query.target(), unchanged, update).await?;
     Ok(Empty)
 }
 
@@ -146,10 +125,8 @@ async fn rename(
     Body(request): Body<NetworkPost>,
 ) -> Result<Created> {
     require_allowed(&ctx, changer.caller(), &query, &request.name).await?;
-    rename::rename_network(&ctx, &changer.key(&name), &request.name).await?;
-    let context = Map::from_iter([("old_name".to_owned(), name.into())]);
-    let path = paths::network(&request.name);
-    Ok(Created { location: changer.publish(&ctx, "network-renamed", path, Some(context)) })
+    rename::rename_network(&ctx, changer.caller(), &changer.key(&name), &request.name).await?;
+    Ok(Created { location: scoped::url(&changer.key(&request.name)) })
 }
 
 async fn leases(
@@ -182,8 +159,7 @@ async fn delete(
     State(ctx): State<Context>,
     Path(name): Path<String>,
 ) -> Result<Empty> {
-    everywhere::delete::<Networks>(&ctx, &changer.key(&name)).await?;
-    changer.publish(&ctx, "network-deleted", paths::network(&name), None);
+    everywhere::delete::<Networks>(&ctx, changer.caller(), &changer.key(&name)).await?;
     Ok(Empty)
 }
 

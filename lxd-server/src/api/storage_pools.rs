@@ -6,7 +6,7 @@ use shared_api::paths;
 use shared_api::storage::{MissingData, Pool, PoolDiskPost, PoolPut, PoolResources, PoolsPost};
 
 use crate::http::etag::{ETag, IfMatch};
-use crate::http::extract::{Body, Path, Query};
+use crate::http::extract::{Body, EditBody, Path, Query};
 use crate::http::owner::Owner;
 use crate::http::respond::{Created, Empty, Sync, listing};
 use crate::http::routing::{self, Router, Scope, get, post, put};
@@ -15,11 +15,12 @@ use lxd_member::access::{Action, Caller, Entity, EntityType, Object};
 use lxd_member::context::Context;
 use lxd_member::error::Result;
 use lxd_resources::everywhere::{self, Patch, Update};
+use lxd_resources::model::edit::Edit;
 use lxd_resources::pools::{self, Pools};
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {
-    let change = put(replace).patch(patch);
+    let change = put(update).patch(update);
     let part = get(require_empty).put(apply_to_host).delete(remove);
     let internal = Router::new(Scope::Server)
         .route(paths::INTERNAL_STORAGE_POOL, part.needs(Action::Coordinate));
@@ -50,10 +51,7 @@ async fn create(
     let location = paths::storage_pool(&request.name);
     match query.target() {
         Some(target) => everywhere::define::<Pools>(&ctx, target, request).await?,
-        None => {
-            everywhere::create::<Pools>(&ctx, request).await?;
-            ctx.events.lifecycle("storage-pool-created", &location, &caller, None);
-        }
+        None => everywhere::create::<Pools>(&ctx, &caller, request).await?,
     }
     Ok(Created { location })
 }
@@ -69,40 +67,21 @@ async fn show(
     Ok(Sync(seen_by(&caller, pool)))
 }
 
-async fn replace(
+async fn update(
     caller: Caller,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     query: Query,
     condition: IfMatch,
-    Body(request): Body<PoolPut>,
+    EditBody(edit): EditBody<PoolPut, Patch>,
 ) -> Result<Empty> {
-    let update = Update::Replace(request.config, request.description);
-    change(&ctx, &caller, &name, &query, &condition, update).await
-}
+    let update = match edit {
+        Edit::Replace(new) => Update::Replace(new.config, new.description),
+        Edit::Patch(patch) => Update::Patch(patch),
+    };
 
-async fn patch(
-    caller: Caller,
-    State(ctx): State<Context>,
-    Path(name): Path<String>,
-    query: Query,
-    condition: IfMatch,
-    Body(request): Body<Patch>,
-) -> Result<Empty> {
-    change(&ctx, &caller, &name, &query, &condition, Update::Patch(request)).await
-}
-
-async fn change(
-    ctx: &Context,
-    caller: &Caller,
-    name: &str,
-    query: &Query,
-    condition: &IfMatch,
-    update: Update,
-) -> Result<Empty> {
     let unchanged = |pool: &Pool| condition.check(&tag(pool));
-    everywhere::update::<Pools>(ctx, name, query.target(), unchanged, update).await?;
-    ctx.events.lifecycle("storage-pool-updated", paths::storage_pool(name), caller, None);
+    everywhere::update::<Pools>(&ctx, &caller, &name, query.target(), unchanged, update).await?;
     Ok(Empty)
 }
 
@@ -111,8 +90,7 @@ async fn delete(
     State(ctx): State<Context>,
     Path(name): Path<String>,
 ) -> Result<Empty> {
-    protection::delete_pool(&ctx, &name).await?;
-    ctx.events.lifecycle("storage-pool-deleted", paths::storage_pool(&name), &caller, None);
+    protection::delete_pool(&ctx, &caller, &name).await?;
     Ok(Empty)
 }
 
@@ -129,9 +107,7 @@ async fn replace_disk(
     Path(name): Path<String>,
     Body(request): Body<PoolDiskPost>,
 ) -> Result<Sync<MissingData>> {
-    let missing = pools::replace_disk(&ctx, &name, &request.config).await?;
-    ctx.events.lifecycle("storage-pool-updated", paths::storage_pool(&name), &caller, None);
-    Ok(Sync(missing))
+    pools::replace_disk(&ctx, &caller, &name, &request.config).await.map(Sync)
 }
 
 async fn require_empty(State(ctx): State<Context>, Path(name): Path<String>) -> Result<Empty> {

@@ -3,6 +3,7 @@
 use super::failover::{self, Extent, Request};
 use super::plan::Step;
 use base::id::MemberId;
+use lxd_member::access::Caller;
 use lxd_member::context::Context;
 use lxd_member::db::Tx;
 use lxd_member::db::tables::members::Member;
@@ -52,7 +53,7 @@ pub async fn before_removal(ctx: &Context, name: &str, removal: Removal) -> Resu
 }
 
 /// Deletes a pool, unless a replica in it may be the last copy of a volume.
-pub async fn delete_pool(ctx: &Context, name: &str) -> Result<()> {
+pub async fn delete_pool(ctx: &Context, who: &Caller, name: &str) -> Result<()> {
     let all = ctx.db.read_local(replicas::list).await?;
     let copies = all.iter().filter_map(|one| one.complete()).flat_map(|held| &held.volumes);
     let ids = Vec::from_iter(copies.filter(|copy| copy.pool == name).map(|copy| copy.id));
@@ -71,7 +72,7 @@ pub async fn delete_pool(ctx: &Context, name: &str) -> Result<()> {
         }
     }
 
-    Box::pin(everywhere::delete::<Pools>(ctx, name)).await
+    Box::pin(everywhere::delete::<Pools>(ctx, who, name)).await
 }
 
 /// Returns an error if an instance of the member `node` has a replica, which would be deleted with it.

@@ -6,6 +6,7 @@ use super::kind::{ObjectKind, Rules};
 use super::reconcile::apply_to_host;
 use base::failpoint::reached;
 use base::id::MemberId;
+use lxd_member::access::Caller;
 use lxd_member::context::Context;
 use lxd_member::db::tables::members::{self, Member};
 use lxd_member::db::tables::objects::{New, Object, State};
@@ -52,7 +53,15 @@ pub async fn define<K: ObjectKind>(ctx: &Context, target: &str, request: K::Requ
 /// Offline members create their part when they are online again. If an online member fails, the object is in state
 /// "errored", and the member repeats its part until it succeeds or the object is deleted. The object can also be created
 /// again without keys. After a crash, this member completes the creation.
-pub async fn create<K: ObjectKind>(ctx: &Context, request: K::Request) -> Result<()> {
+pub async fn create<K: ObjectKind>(ctx: &Context, who: &Caller, request: K::Request) -> Result<()> {
+    let name = K::name(&request).to_owned();
+    run_creation::<K>(ctx, request).await?;
+
+    K::RULES.publish(ctx, who, "created", &name);
+    Ok(())
+}
+
+async fn run_creation<K: ObjectKind>(ctx: &Context, request: K::Request) -> Result<()> {
     if let Some(ended) = ctx.db.finished_result() {
         return ended;
     }

@@ -5,6 +5,7 @@ use crate::model::missed;
 use crate::model::users::{self, Users};
 use base::failpoint::reached;
 use base::id::MemberId;
+use lxd_member::access::Caller;
 use lxd_member::context::Context;
 use lxd_member::db::Tx;
 use lxd_member::db::tables::deletions;
@@ -21,7 +22,25 @@ use std::marker::PhantomData;
 ///
 /// After an error on a member, the object is in state "errored" on the members that still have it, and can be deleted
 /// again. A restarted daemon does that automatically.
-pub async fn delete<K: ObjectKind>(ctx: &Context, name: &str) -> Result<()> {
+pub async fn delete<K: ObjectKind>(ctx: &Context, who: &Caller, name: &str) -> Result<()> {
+    delete_everywhere::<K>(ctx, name).await?;
+    K::RULES.publish(ctx, who, "deleted", name);
+    Ok(())
+}
+
+/// Returns an error if an object has no users in the database, but data on this host.
+pub async fn require_empty<K: ObjectKind>(ctx: &Context, name: &str) -> Result<()> {
+    let read = ctx.db.read(|tx| {
+        let is_unused = K::RULES.users(tx)?.get(name).is_none_or(|users| users.is_empty());
+        Ok(K::RULES.tables.by_name(tx, name)?.filter(|_| is_unused))
+    });
+    match read.await?.filter(|object| exists_on(object, ctx.node.id())) {
+        Some(object) => K::require_empty(ctx, &HostObject::of(&object, ctx.node.id())).await,
+        None => Ok(()),
+    }
+}
+
+async fn delete_everywhere<K: ObjectKind>(ctx: &Context, name: &str) -> Result<()> {
     if let Some(ended) = ctx.db.finished_result() {
         return ended;
     }
@@ -38,18 +57,6 @@ pub async fn delete<K: ObjectKind>(ctx: &Context, name: &str) -> Result<()> {
         Ok(begin(tx, K::RULES, name, &users)?.id)
     });
     complete::<K>(ctx, name, begin.await?).await
-}
-
-/// Returns an error if an object has no users in the database, but data on this host.
-pub async fn require_empty<K: ObjectKind>(ctx: &Context, name: &str) -> Result<()> {
-    let read = ctx.db.read(|tx| {
-        let is_unused = K::RULES.users(tx)?.get(name).is_none_or(|users| users.is_empty());
-        Ok(K::RULES.tables.by_name(tx, name)?.filter(|_| is_unused))
-    });
-    match read.await?.filter(|object| exists_on(object, ctx.node.id())) {
-        Some(object) => K::require_empty(ctx, &HostObject::of(&object, ctx.node.id())).await,
-        None => Ok(()),
-    }
 }
 
 /// Deletes an object from this host, unless it has data that the database does not list. That stays for `lxd recover`.

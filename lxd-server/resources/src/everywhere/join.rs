@@ -261,8 +261,8 @@ impl Rules {
         error.prefix(format_args!("Failed to create {} \"{name}\"", self.noun))
     }
 
-    /// Returns the `entity` of this kind of object in `member_config`.
-    fn entity(&self) -> String {
+    /// Returns the `entity` of this kind of object in `member_config` and lifecycle events.
+    pub(super) fn entity(&self) -> String {
         self.noun.replace(' ', "-")
     }
 }

@@ -6,6 +6,7 @@ use super::view::View;
 use crate::model::projects;
 use crate::model::users::{self, Users};
 use base::id::MemberId;
+use lxd_member::access::Caller;
 use lxd_member::context::Context;
 use lxd_member::db::Tx;
 use lxd_member::db::tables::objects::{Object, State, Tables};
@@ -38,6 +39,9 @@ pub trait ObjectKind: Send + Sync + 'static {
     type Shown: Send + 'static;
     /// The results of queries that the starts of several objects share. Each start fills in those that it needs.
     type Lookups: Default + Send + Sync;
+
+    /// Returns the name of the object that a request creates.
+    fn name(request: &Self::Request) -> &str;
 
     /// Validates a request, except for its configuration keys.
     fn validate(request: Self::Request) -> Result<Requested>;
@@ -190,6 +194,8 @@ pub struct Rules {
     pub url: &'static str,
     /// Returns the internal URL of an object.
     pub internal_url: fn(&str) -> String,
+    /// Returns the percent-encoded URL that names an object in lifecycle events.
+    pub event_source: fn(&str) -> String,
     /// Returns whether a key is member-specific, by the driver or type and the key.
     pub is_member_specific: fn(&str, &str) -> bool,
     /// Returns whether an object with this driver or type has to be defined for each member before it is created.
@@ -225,6 +231,13 @@ impl Rules {
     /// Returns the URL by which warnings refer to an object.
     pub fn url_of(&self, name: &str) -> String {
         projects::url(format!("{}/{}", self.url, name_of(name)), Scope::of_key(name).project())
+    }
+
+    /// Publishes the lifecycle event of an object. `verb` is the end of its action, such as `created`.
+    pub(crate) fn publish(&self, ctx: &Context, who: &Caller, verb: &str, name: &str) {
+        let action = format!("{}-{verb}", self.entity());
+        let source = (self.event_source)(name);
+        ctx.events.lifecycle_in(Scope::of_key(name).project(), &action, source, who, None);
     }
 
     /// Returns the lock for jobs that change this host's part of an object.

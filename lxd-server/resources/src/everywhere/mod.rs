@@ -39,6 +39,7 @@ mod tests {
         references: references::pools,
         url: "",
         internal_url: str::to_owned,
+        event_source: str::to_owned,
         is_member_specific: |_, key| key == "source",
         needs_definition: |_| true,
         check: |_, _, config| match config.contains_key("bogus") {

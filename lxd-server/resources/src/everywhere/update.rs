@@ -5,6 +5,7 @@ use super::reconcile::apply_to_host;
 use super::view::View;
 use base::failpoint::reached;
 use base::id::MemberId;
+use lxd_member::access::Caller;
 use lxd_member::context::Context;
 use lxd_member::db::Tx;
 use lxd_member::db::tables::members::without_witnesses;
@@ -65,6 +66,19 @@ impl Update {
 /// If an online member fails to apply the new keys, the previous ones are restored on all. After a crash the new ones are
 /// kept, and the members apply them when they reconcile their hosts.
 pub async fn update<K: ObjectKind>(
+    ctx: &Context,
+    who: &Caller,
+    name: &str,
+    target: Option<&str>,
+    unchanged: impl Fn(&K::Shown) -> Result<()> + Sync,
+    update: Update,
+) -> Result<()> {
+    store_and_apply::<K>(ctx, name, target, unchanged, update).await?;
+    K::RULES.publish(ctx, who, "updated", name);
+    Ok(())
+}
+
+async fn store_and_apply<K: ObjectKind>(
     ctx: &Context,
     name: &str,
     target: Option<&str>,

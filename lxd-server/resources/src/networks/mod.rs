@@ -66,6 +66,7 @@ impl ObjectKind for Networks {
         references: references::networks,
         url: paths::NETWORKS,
         internal_url: |name| paths::internal_network(name),
+        event_source: scoped::url,
         is_member_specific: config::network::is_member_key_of,
         needs_definition: |kind| network::capabilities(kind).needs_parent,
         check: |name, kind, config| {
@@ -85,6 +86,10 @@ impl ObjectKind for Networks {
     type Request = NetworksPost;
     type Shown = Network;
     type Lookups = Lookups;
+
+    fn name(request: &NetworksPost) -> &str {
+        &request.name
+    }
 
     fn validate(request: NetworksPost) -> Result<Requested> {
         let NetworksPost { mut config, description, name, kind } = request;

@@ -1,24 +1,36 @@
 //! Renaming of networks, which in a cluster is only possible for logical ones.
 
 use super::lookups::Lookups;
-use super::{Networks, separate};
+use super::{Networks, scoped, separate};
 use crate::everywhere::kind::{HostObject, ObjectKind};
 use crate::model::errors::host_error;
 use crate::model::links::{self, Change};
 use crate::model::{member, users};
 use host::network;
+use lxd_member::access::Caller;
 use lxd_member::context::Context;
 use lxd_member::db::Tx;
 use lxd_member::db::tables::network_peers;
 use lxd_member::db::tables::objects::{NETWORKS, Object, State};
 use lxd_member::db::tables::scope::{Scope, name_of};
 use lxd_member::error::{Error, Result};
+use lxd_member::events::old_name;
 use lxd_member::jobs::Undo;
 use serde::{Deserialize, Serialize};
 use shared_api::name::NetworkName;
 
 /// Renames the unused network with this key in its project. A bridge is created again with the new name.
-pub async fn rename_network(ctx: &Context, name: &str, new_name: &str) -> Result<()> {
+pub async fn rename_network(ctx: &Context, who: &Caller, name: &str, new_name: &str) -> Result<()> {
+    rename(ctx, name, new_name).await?;
+
+    let scope = Scope::of_key(name);
+    let context = Some(old_name(name_of(name)));
+    let source = scoped::url(&scope.key(new_name));
+    ctx.events.lifecycle_in(scope.project(), "network-renamed", source, who, context);
+    Ok(())
+}
+
+async fn rename(ctx: &Context, name: &str, new_name: &str) -> Result<()> {
     if let Some(ended) = ctx.db.finished_result() {
         return ended;
     }

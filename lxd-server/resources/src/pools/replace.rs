@@ -10,6 +10,7 @@ use crate::model::expand::{self, Expanded};
 use base::failpoint::reached;
 use host::storage::volumes::Volume;
 use host::storage::{Pool, replacement};
+use lxd_member::access::Caller;
 use lxd_member::context::Context;
 use lxd_member::db::tables::instances::{self, Instance};
 use lxd_member::db::tables::objects::{POOLS, State};
@@ -25,7 +26,12 @@ use shared_api::storage::{MissingData, MissingInstance, MissingVolume};
 
 /// Creates a failed pool again on a new disk, and returns the objects whose data is not on it. `keys` replace
 /// member-specific keys.
-pub async fn replace_disk(ctx: &Context, name: &str, keys: &Map) -> Result<MissingData> {
+pub async fn replace_disk(
+    ctx: &Context,
+    who: &Caller,
+    name: &str,
+    keys: &Map,
+) -> Result<MissingData> {
     let replaced = ctx.jobs.run(ctx, "Replacing disk", [Pools::RULES.lock(name)], async |_| {
         let _permit = gate::enter(ctx).await?;
         let failed = find(ctx, name).await?;
@@ -40,7 +46,10 @@ pub async fn replace_disk(ctx: &Context, name: &str, keys: &Map) -> Result<Missi
         // The placement avoids this member until the warning is resolved. The task repeats a failed run.
         let _ = ctx.tasks.run_once(tasks::WARNINGS).await;
     }
-    missing_data(ctx, &pool).await
+    let missing = missing_data(ctx, &pool).await?;
+
+    Pools::RULES.publish(ctx, who, "updated", name);
+    Ok(missing)
 }
 
 async fn find(ctx: &Context, name: &str) -> Result<Pool> {
