@@ -18,7 +18,7 @@ use tokio::io::AsyncWriteExt;
 use tokio_util::io::{ReaderStream, StreamReader};
 
 use crate::http::etag::{ETag, IfMatch};
-use crate::http::extract::{Body, Path, Query};
+use crate::http::extract::{Body, EditBody, Path, Query};
 use crate::http::filter;
 use crate::http::owner::{Arrival, Choice, Owner};
 use crate::http::respond::{Accepted, Empty, Tagged, listing};
@@ -48,7 +48,7 @@ pub(super) fn routes() -> Router {
         .route(paths::IMAGES, get(list).needs(Action::Discover))
         .route(paths::IMAGES, upload.at(Owner::ChosenBy(choose_publisher)))
         .route(paths::IMAGE, get(show).needs(Action::Discover))
-        .route(paths::IMAGE, put(replace).patch(patch).needs(Action::Edit))
+        .route(paths::IMAGE, put(update).patch(update).needs(Action::Edit))
         .route(paths::IMAGE, routing::delete(delete).needs(Action::Delete))
         .route(paths::IMAGE_EXPORT, get(export).needs(Action::Discover))
         .route(paths::IMAGE_REFRESH, post(refresh).needs(Action::Edit))
@@ -89,45 +89,16 @@ async fn show(
     Ok(Tagged(image, tag))
 }
 
-async fn replace(
+async fn update(
     who: Caller,
     State(ctx): State<Context>,
     Path(fingerprint): Path<String>,
     query: Query,
     condition: IfMatch,
-    Body(request): Body<ImagePut>,
+    EditBody(edit): EditBody<ImagePut, images::Patch>,
 ) -> Result<Empty> {
     let unchanged = |image: &Image| condition.check(&tag(image));
-    let project = query.project();
-    images::update(&ctx, project, &fingerprint, unchanged, |_| request.clone()).await?;
-    ctx.events.lifecycle_in(
-        project,
-        "image-updated",
-        images::url(&fingerprint, project),
-        &who,
-        None,
-    );
-    Ok(Empty)
-}
-
-async fn patch(
-    who: Caller,
-    State(ctx): State<Context>,
-    Path(fingerprint): Path<String>,
-    query: Query,
-    condition: IfMatch,
-    Body(request): Body<images::Patch>,
-) -> Result<Empty> {
-    let unchanged = |image: &Image| condition.check(&tag(image));
-    let project = query.project();
-    images::update(&ctx, project, &fingerprint, unchanged, |image| request.apply(image)).await?;
-    ctx.events.lifecycle_in(
-        project,
-        "image-updated",
-        images::url(&fingerprint, project),
-        &who,
-        None,
-    );
+    images::update(&ctx, &who, query.project(), &fingerprint, unchanged, edit).await?;
     Ok(Empty)
 }
 

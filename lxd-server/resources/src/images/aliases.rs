@@ -1,10 +1,15 @@
 //! Aliases of images.
 
 use super::{find, home};
+use crate::model::projects;
+use lxd_member::access::Caller;
+use lxd_member::context::Context;
 use lxd_member::db::tables::images::{self, Alias};
 use lxd_member::db::{Database, Tx, new_id};
 use lxd_member::error::{Error, Result};
+use lxd_member::events::old_name;
 use shared_api::images::{ImageAliasesEntry, ImageAliasesEntryPut, ImageAliasesPost};
+use shared_api::paths;
 
 /// Returns the aliases of a project, sorted by name.
 pub async fn list_aliases(db: &Database, project: &str) -> Result<Vec<ImageAliasesEntry>> {
@@ -27,12 +32,17 @@ pub async fn get_alias(db: &Database, project: &str, name: &str) -> Result<Image
 }
 
 /// Creates an alias of an image.
-pub async fn create_alias(db: &Database, project: &str, request: &ImageAliasesPost) -> Result<()> {
+pub async fn create_alias(
+    ctx: &Context,
+    who: &Caller,
+    project: &str,
+    request: &ImageAliasesPost,
+) -> Result<()> {
     if request.name.is_empty() || request.target.is_empty() {
         return Err(Error::invalid("name and target are required"));
     }
     let id = new_id();
-    db.write("create alias", |tx| {
+    let write = ctx.db.write("create alias", |tx| {
         let alias = Alias {
             name: request.name.clone(),
             description: request.description.clone(),
@@ -40,13 +50,18 @@ pub async fn create_alias(db: &Database, project: &str, request: &ImageAliasesPo
             ..Alias::default()
         };
         insert(tx, project, id, &alias)
-    })
-    .await
+    });
+    write.await?;
+
+    let source = alias_url(&request.name, project);
+    ctx.events.lifecycle_in(project, "image-alias-created", source, who, None);
+    Ok(())
 }
 
 /// Gives an alias to another image, and replaces its description.
 pub async fn update_alias(
-    db: &Database,
+    ctx: &Context,
+    who: &Caller,
     project: &str,
     name: &str,
     request: &ImageAliasesEntryPut,
@@ -54,7 +69,7 @@ pub async fn update_alias(
     if request.target.is_empty() {
         return Err(Error::invalid("The target field is required"));
     }
-    db.write("update alias", |tx| {
+    let write = ctx.db.write("update alias", |tx| {
         let home = home(tx, project)?;
         let id = images::delete_alias(tx, home.id, name)?;
         let alias = Alias {
@@ -64,28 +79,49 @@ pub async fn update_alias(
             ..Alias::default()
         };
         insert(tx, project, id, &alias)
-    })
-    .await
+    });
+    write.await?;
+
+    ctx.events.lifecycle_in(project, "image-alias-updated", alias_url(name, project), who, None);
+    Ok(())
 }
 
 /// Renames an alias.
-pub async fn rename_alias(db: &Database, project: &str, old: &str, new: &str) -> Result<()> {
-    db.write("rename alias", |tx| {
+pub async fn rename_alias(
+    ctx: &Context,
+    who: &Caller,
+    project: &str,
+    old: &str,
+    new: &str,
+) -> Result<()> {
+    let write = ctx.db.write("rename alias", |tx| {
         let home = home(tx, project)?;
         let alias = images::alias(tx, home.id, old)?.ok_or_else(missing)?;
         let id = images::delete_alias(tx, home.id, old)?;
         insert(tx, project, id, &Alias { name: new.to_owned(), ..alias })
-    })
-    .await
+    });
+    write.await?;
+
+    let source = alias_url(new, project);
+    ctx.events.lifecycle_in(project, "image-alias-renamed", source, who, Some(old_name(old)));
+    Ok(())
 }
 
 /// Deletes an alias.
-pub async fn delete_alias(db: &Database, project: &str, name: &str) -> Result<()> {
-    db.write("delete alias", |tx| {
+pub async fn delete_alias(ctx: &Context, who: &Caller, project: &str, name: &str) -> Result<()> {
+    let write = ctx.db.write("delete alias", |tx| {
         let home = home(tx, project)?;
         images::delete_alias(tx, home.id, name).map(drop)
-    })
-    .await
+    });
+    write.await?;
+
+    ctx.events.lifecycle_in(project, "image-alias-deleted", alias_url(name, project), who, None);
+    Ok(())
+}
+
+/// Returns the URL of an alias.
+pub fn alias_url(name: &str, project: &str) -> String {
+    projects::url(paths::image_alias(name), project)
 }
 
 fn insert(tx: &mut Tx<'_>, project: &str, id: i64, alias: &Alias) -> Result<()> {

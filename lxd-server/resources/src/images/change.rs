@@ -2,6 +2,7 @@
 
 use super::profiles::{self, Lists};
 use super::{directory, find, home, lock, task, url};
+use crate::model::edit::Edit;
 use crate::model::errors::host_error;
 use crate::pools;
 use host::path::Directory;
@@ -33,48 +34,35 @@ pub struct Patch {
     profiles: Option<Vec<String>>,
 }
 
-impl Patch {
-    /// Returns the writable part of the changed image.
-    pub fn apply(&self, image: &Image) -> ImagePut {
-        let mut properties = image.properties.clone();
-        properties.extend(self.properties.clone());
-        properties.retain(|_, value| !value.is_empty());
-        ImagePut {
-            auto_update: self.auto_update.unwrap_or(image.auto_update),
-            properties,
-            public: self.public.unwrap_or(image.public),
-            expires_at: self.expires_at,
-            profiles: self.profiles.clone(),
-        }
-    }
-}
-
-/// Replaces the writable part of an image. `unchanged` fails if the client has seen another version.
+/// Changes an image. `unchanged` fails if the client has seen another version.
 pub async fn update(
     ctx: &Context,
+    who: &Caller,
     project: &str,
     fingerprint: &str,
     unchanged: impl Fn(&Image) -> Result<()> + Sync,
-    change: impl Fn(&Image) -> ImagePut + Sync,
+    edit: Edit<ImagePut, Patch>,
 ) -> Result<()> {
     let selector = find::Selector::Fingerprint(fingerprint.to_owned());
-    ctx.db
-        .write("update image", |tx| {
-            let mut image = find::find(tx, project, &selector)?;
-            let shown = super::view::show(image.clone(), &Lists::of(tx, project)?);
-            unchanged(&shown)?;
-            let new = change(&shown);
-            profiles::set(tx, project, image.id, new.profiles.as_deref())?;
-            // Go's clients send the zero time if they have none.
-            if let Some(expires) = new.expires_at.filter(|time| *time != NEVER) {
-                image.expires = expires.to_string();
-            }
-            image.properties = new.properties;
-            image.public = new.public;
-            image.auto_update = new.auto_update;
-            images::update(tx, &image)
-        })
-        .await
+    let write = ctx.db.write("update image", |tx| {
+        let mut image = find::find(tx, project, &selector)?;
+        let shown = super::view::show(image.clone(), &Lists::of(tx, project)?);
+        unchanged(&shown)?;
+        let new = edit.apply(shown, merge);
+        profiles::set(tx, project, image.id, new.profiles.as_deref())?;
+        // Go's clients send the zero time if they have none.
+        if let Some(expires) = new.expires_at.filter(|time| *time != NEVER) {
+            image.expires = expires.to_string();
+        }
+        image.properties = new.properties;
+        image.public = new.public;
+        image.auto_update = new.auto_update;
+        images::update(tx, &image)
+    });
+    write.await?;
+
+    ctx.events.lifecycle_in(project, "image-updated", url(fingerprint, project), who, None);
+    Ok(())
 }
 
 /// Deletes an image. Instances that were created from it stay.
@@ -141,4 +129,16 @@ pub async fn remove_files(ctx: &Context, fingerprint: &str) -> Result<()> {
         deleted.map_err(|error| host_error(&error))?;
     }
     Ok(())
+}
+
+fn merge(mut present: Image, patch: Patch) -> ImagePut {
+    present.properties.extend(patch.properties);
+    present.properties.retain(|_, value| !value.is_empty());
+    ImagePut {
+        auto_update: patch.auto_update.unwrap_or(present.auto_update),
+        properties: present.properties,
+        public: patch.public.unwrap_or(present.public),
+        expires_at: patch.expires_at,
+        profiles: patch.profiles,
+    }
 }

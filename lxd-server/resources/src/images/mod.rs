@@ -17,7 +17,7 @@ mod replicate;
 mod view;
 
 pub use aliases::{
-    create_alias, delete_alias, get_alias, list_aliases, rename_alias, update_alias,
+    alias_url, create_alias, delete_alias, get_alias, list_aliases, rename_alias, update_alias,
 };
 pub use architectures::{offered_architectures, require_runnable};
 pub use change::{Patch, delete, remove_files, update};

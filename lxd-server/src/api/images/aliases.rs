@@ -15,8 +15,7 @@ use crate::http::routing::{self, Router, Scope, get, post, put};
 use lxd_member::access::{Action, Caller, EntityType, Object};
 use lxd_member::context::Context;
 use lxd_member::error::{Error, Result};
-use lxd_resources::images;
-use lxd_resources::model::projects;
+use lxd_resources::images::{self, alias_url};
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {
@@ -44,10 +43,8 @@ async fn create_alias(
     Body(request): Body<ImageAliasesPost>,
 ) -> Result<Created> {
     let project = query.project();
-    images::create_alias(&ctx.db, project, &request).await?;
-    let location = alias_url(&request.name, project);
-    ctx.events.lifecycle_in(project, "image-alias-created", &location, &who, None);
-    Ok(Created { location })
+    images::create_alias(&ctx, &who, project, &request).await?;
+    Ok(Created { location: alias_url(&request.name, project) })
 }
 
 async fn show_alias(
@@ -73,9 +70,7 @@ async fn put_alias(
     query: Query,
     Body(request): Body<ImageAliasesEntryPut>,
 ) -> Result<Empty> {
-    let project = query.project();
-    images::update_alias(&ctx.db, project, &name, &request).await?;
-    ctx.events.lifecycle_in(project, "image-alias-updated", alias_url(&name, project), &who, None);
+    images::update_alias(&ctx, &who, query.project(), &name, &request).await?;
     Ok(Empty)
 }
 
@@ -87,11 +82,8 @@ async fn rename_alias(
     Body(request): Body<ImageAliasesEntryPost>,
 ) -> Result<Created> {
     let project = query.project();
-    images::rename_alias(&ctx.db, project, &name, &request.name).await?;
-    let location = alias_url(&request.name, project);
-    let old = [("old_name".to_owned(), name.into())].into_iter().collect();
-    ctx.events.lifecycle_in(project, "image-alias-renamed", &location, &who, Some(old));
-    Ok(Created { location })
+    images::rename_alias(&ctx, &who, project, &name, &request.name).await?;
+    Ok(Created { location: alias_url(&request.name, project) })
 }
 
 async fn delete_alias(
@@ -100,12 +92,6 @@ async fn delete_alias(
     Path(name): Path<String>,
     query: Query,
 ) -> Result<Empty> {
-    let project = query.project();
-    images::delete_alias(&ctx.db, project, &name).await?;
-    ctx.events.lifecycle_in(project, "image-alias-deleted", alias_url(&name, project), &who, None);
+    images::delete_alias(&ctx, &who, query.project(), &name).await?;
     Ok(Empty)
-}
-
-fn alias_url(name: &str, project: &str) -> String {
-    projects::url(paths::image_alias(name), project)
 }
