@@ -2,14 +2,13 @@
 
 use axum::extract::State;
 use axum::response::Response;
-use serde_json::Map;
 use shared_api::paths;
 use shared_api::placement::{
     PlacementGroup, PlacementGroupPost, PlacementGroupPut, PlacementGroupsPost,
 };
 
 use crate::http::etag::{ETag, IfMatch};
-use crate::http::extract::{Body, Path, Query};
+use crate::http::extract::{Body, EditBody, Path, Query};
 use crate::http::respond::{Created, Empty, Tagged, listing};
 use crate::http::routing::{self, Router, Scope, get, post, put};
 use lxd_member::access::{Action, Caller, EntityType, Object};
@@ -21,7 +20,7 @@ use lxd_workloads::placement_groups;
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {
-    let change = put(replace).patch(patch).post(rename);
+    let change = put(update).patch(update).post(rename);
     Router::new(Scope::Project)
         .route(paths::PLACEMENT_GROUPS, get(list).needs(Action::View).filtered().spans_projects())
         .route(paths::PLACEMENT_GROUPS, post(create).needs(Action::Create))
@@ -47,9 +46,7 @@ async fn create(
 ) -> Result<Created> {
     let project = query.project();
     let location = url(project, &request.name);
-    placement_groups::create(&ctx.db, project, request).await?;
-
-    ctx.events.lifecycle_in(project, "placement-group-created", &location, &who, None);
+    placement_groups::create(&ctx, &who, project, request).await?;
     Ok(Created { location })
 }
 
@@ -65,47 +62,16 @@ async fn show(
     Ok(Tagged(group, tag))
 }
 
-async fn replace(
+async fn update(
     who: Caller,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     query: Query,
     condition: IfMatch,
-    Body(request): Body<PlacementGroupPut>,
+    EditBody(edit): EditBody<PlacementGroupPut, Patch>,
 ) -> Result<Empty> {
-    let project = query.project();
-    let edit = |group: &mut PlacementGroup| {
-        condition.check(&tag(group))?;
-        group.description.clone_from(&request.description);
-        group.config.clone_from(&request.config);
-        Ok(())
-    };
-    placement_groups::change(&ctx.db, project, &name, edit).await?;
-
-    ctx.events.lifecycle_in(project, "placement-group-updated", url(project, &name), &who, None);
-    Ok(Empty)
-}
-
-async fn patch(
-    who: Caller,
-    State(ctx): State<Context>,
-    Path(name): Path<String>,
-    query: Query,
-    condition: IfMatch,
-    Body(request): Body<Patch>,
-) -> Result<Empty> {
-    let project = query.project();
-    let edit = |group: &mut PlacementGroup| {
-        condition.check(&tag(group))?;
-        if let Some(description) = &request.description {
-            group.description.clone_from(description);
-        }
-        group.config.extend(request.config.clone());
-        Ok(())
-    };
-    placement_groups::change(&ctx.db, project, &name, edit).await?;
-
-    ctx.events.lifecycle_in(project, "placement-group-updated", url(project, &name), &who, None);
+    let unchanged = |group: &PlacementGroup| condition.check(&tag(group));
+    placement_groups::update(&ctx, &who, query.project(), &name, unchanged, edit).await?;
     Ok(Empty)
 }
 
@@ -117,12 +83,8 @@ async fn rename(
     Body(request): Body<PlacementGroupPost>,
 ) -> Result<Created> {
     let project = query.project();
-    placement_groups::rename(&ctx.db, project, &name, &request.name).await?;
-
-    let location = url(project, &request.name);
-    let context = Map::from_iter([("old_name".to_owned(), name.into())]);
-    ctx.events.lifecycle_in(project, "placement-group-renamed", &location, &who, Some(context));
-    Ok(Created { location })
+    placement_groups::rename(&ctx, &who, project, &name, &request.name).await?;
+    Ok(Created { location: url(project, &request.name) })
 }
 
 async fn delete(
@@ -131,10 +93,7 @@ async fn delete(
     Path(name): Path<String>,
     query: Query,
 ) -> Result<Empty> {
-    let project = query.project();
-    placement_groups::delete(&ctx.db, project, &name).await?;
-
-    ctx.events.lifecycle_in(project, "placement-group-deleted", url(project, &name), &who, None);
+    placement_groups::delete(&ctx, &who, query.project(), &name).await?;
     Ok(Empty)
 }
 

@@ -2,25 +2,24 @@
 
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
-use serde_json::{Map, Value};
 use shared_api::config::usable::Changes;
 use shared_api::paths;
 use shared_api::profiles::{Profile, ProfilePost, ProfilePut, ProfilesPost};
 
 use crate::http::etag::{ETag, IfMatch};
-use crate::http::extract::{Body, Path, Query};
+use crate::http::extract::{Body, EditBody, Path, Query};
 use crate::http::respond::{Created, Empty, Sync, Tagged};
 use crate::http::routing::{self, Router, Scope, get, post, put};
 use lxd_member::access::{Action, Caller, EntityType, Object};
 use lxd_member::context::Context;
 use lxd_member::error::Result;
-use lxd_resources::model::projects::{self, Place};
+use lxd_resources::model::projects::Place;
 use lxd_workloads::instances::{self, Reach};
-use lxd_workloads::profiles::{self, Changed};
+use lxd_workloads::profiles::{self, url};
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {
-    let change = put(replace).patch(patch).post(rename);
+    let change = put(update).patch(update).post(rename);
     let internal = Router::new(Scope::Server)
         .route(paths::INTERNAL_PROFILE, put(apply).needs(Action::Coordinate));
     Router::new(Scope::Project)
@@ -52,12 +51,9 @@ async fn create(
     query: Query,
     Body(request): Body<ProfilesPost>,
 ) -> Result<Created> {
-    let place = place(&caller, &query);
     let name = request.name.clone();
-    let home = profiles::create(&ctx.db, place, request).await?;
-    let location = url(&name, &home);
-    ctx.events.lifecycle_in(&home, "profile-created", &location, &caller, None);
-    Ok(Created { location })
+    let home = profiles::create(&ctx, place(&caller, &query), request).await?;
+    Ok(Created { location: url(&name, &home) })
 }
 
 async fn show(
@@ -72,39 +68,16 @@ async fn show(
     Ok(Tagged(profile, tag))
 }
 
-async fn replace(
+async fn update(
     caller: Caller,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     query: Query,
     condition: IfMatch,
-    Body(request): Body<ProfilePut>,
+    EditBody(edit): EditBody<ProfilePut, profiles::Patch>,
 ) -> Result<Empty> {
-    let place = place(&caller, &query);
     let unchanged = |profile: &Profile| condition.check(&tag(profile));
-    let changed = profiles::replace(&ctx.db, place, &name, unchanged, request).await?;
-    updated(&ctx, &caller, &name, &changed).await
-}
-
-async fn patch(
-    caller: Caller,
-    State(ctx): State<Context>,
-    Path(name): Path<String>,
-    query: Query,
-    condition: IfMatch,
-    Body(request): Body<profiles::Patch>,
-) -> Result<Empty> {
-    let place = place(&caller, &query);
-    let unchanged = |profile: &Profile| condition.check(&tag(profile));
-    let changed = profiles::patch(&ctx.db, place, &name, unchanged, request).await?;
-    updated(&ctx, &caller, &name, &changed).await
-}
-
-/// Applies a changed profile to the instances that use it.
-async fn updated(ctx: &Context, caller: &Caller, name: &str, changed: &Changed) -> Result<Empty> {
-    profiles::apply_profile(ctx, name, changed).await?;
-    let project = &changed.project;
-    ctx.events.lifecycle_in(project, "profile-updated", url(name, project), caller, None);
+    profiles::update(&ctx, place(&caller, &query), &name, unchanged, edit).await?;
     Ok(Empty)
 }
 
@@ -130,12 +103,8 @@ async fn rename(
     query: Query,
     Body(request): Body<ProfilePost>,
 ) -> Result<Created> {
-    let place = place(&caller, &query);
-    let home = profiles::rename(&ctx.db, place, &name, &request.name).await?;
-    let location = url(&request.name, &home);
-    let context = Map::from_iter([("old_name".to_owned(), Value::String(name))]);
-    ctx.events.lifecycle_in(&home, "profile-renamed", &location, &caller, Some(context));
-    Ok(Created { location })
+    let home = profiles::rename(&ctx, place(&caller, &query), &name, &request.name).await?;
+    Ok(Created { location: url(&request.name, &home) })
 }
 
 async fn delete(
@@ -144,9 +113,7 @@ async fn delete(
     Path(name): Path<String>,
     query: Query,
 ) -> Result<Empty> {
-    let place = place(&caller, &query);
-    let home = profiles::delete(&ctx.db, place, &name).await?;
-    ctx.events.lifecycle_in(&home, "profile-deleted", url(&name, &home), &caller, None);
+    profiles::delete(&ctx, place(&caller, &query), &name).await?;
     Ok(Empty)
 }
 
@@ -167,8 +134,4 @@ fn object(project: &str, name: &str) -> Object {
 
 fn tag(profile: &Profile) -> ETag {
     ETag::of(&(&profile.config, &profile.description, &profile.devices))
-}
-
-fn url(name: &str, project: &str) -> String {
-    projects::url(paths::profile(name), project)
 }

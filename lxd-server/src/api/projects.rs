@@ -2,12 +2,11 @@
 
 use axum::extract::State;
 use axum::response::Response;
-use serde_json::Map;
 use shared_api::paths;
 use shared_api::projects::{Project, ProjectPost, ProjectPut, ProjectState, ProjectsPost};
 
 use crate::http::etag::{ETag, IfMatch};
-use crate::http::extract::{Body, Path, Query};
+use crate::http::extract::{Body, EditBody, Path, Query};
 use crate::http::respond::{Accepted, Created, Empty, Sync, Tagged, listing};
 use crate::http::routing::{self, Router, Scope, get, post, put};
 use lxd_member::access::{Action, Caller, Entity};
@@ -18,7 +17,7 @@ use lxd_workloads::projects;
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {
-    let change = put(replace).patch(patch).post(rename);
+    let change = put(update).patch(update).post(rename);
     Router::new(Scope::Global)
         .route(paths::PROJECTS, get(list).needs(Action::Inspect).filtered().shared())
         .route(paths::PROJECTS, post(create).needs(Action::Create))
@@ -40,10 +39,9 @@ async fn create(
     State(ctx): State<Context>,
     Body(request): Body<ProjectsPost>,
 ) -> Result<Created> {
-    let name = request.name.clone();
-    projects::create(&ctx.db, request).await?;
-    publish(&ctx, "project-created", &name, &caller, None);
-    Ok(Created { location: paths::project(&name) })
+    let location = paths::project(&request.name);
+    projects::create(&ctx, &caller, request).await?;
+    Ok(Created { location })
 }
 
 async fn show(
@@ -61,29 +59,15 @@ async fn state(State(ctx): State<Context>, Path(name): Path<String>) -> Result<S
     projects::state(&ctx.db, &name).await.map(Sync)
 }
 
-async fn replace(
+async fn update(
     caller: Caller,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     condition: IfMatch,
-    Body(request): Body<ProjectPut>,
+    EditBody(edit): EditBody<ProjectPut, Patch>,
 ) -> Result<Empty> {
     let unchanged = |now: &ProjectPut| condition.check(&tag(&now.description, &now.config));
-    projects::replace(&ctx.db, &name, unchanged, request).await?;
-    publish(&ctx, "project-updated", &name, &caller, None);
-    Ok(Empty)
-}
-
-async fn patch(
-    caller: Caller,
-    State(ctx): State<Context>,
-    Path(name): Path<String>,
-    condition: IfMatch,
-    Body(request): Body<Patch>,
-) -> Result<Empty> {
-    let unchanged = |now: &ProjectPut| condition.check(&tag(&now.description, &now.config));
-    projects::patch(&ctx.db, &name, unchanged, request).await?;
-    publish(&ctx, "project-updated", &name, &caller, None);
+    projects::update(&ctx, &caller, &name, unchanged, edit).await?;
     Ok(Empty)
 }
 
@@ -93,10 +77,7 @@ async fn rename(
     Path(name): Path<String>,
     Body(request): Body<ProjectPost>,
 ) -> Result<Accepted> {
-    let operation = projects::rename(&ctx, &name, &request.name).await?;
-    let context = Map::from_iter([("old_name".to_owned(), name.into())]);
-    publish(&ctx, "project-renamed", &request.name, &caller, Some(context));
-    Ok(Accepted(operation))
+    projects::rename(&ctx, &caller, &name, &request.name).await.map(Accepted)
 }
 
 async fn delete(
@@ -104,20 +85,8 @@ async fn delete(
     State(ctx): State<Context>,
     Path(name): Path<String>,
 ) -> Result<Empty> {
-    projects::delete(&ctx.db, &name).await?;
-    publish(&ctx, "project-deleted", &name, &caller, None);
+    projects::delete(&ctx, &caller, &name).await?;
     Ok(Empty)
-}
-
-/// Publishes a lifecycle event in the project that it is about.
-fn publish(
-    ctx: &Context,
-    action: &str,
-    project: &str,
-    caller: &Caller,
-    context: Option<Map<String, serde_json::Value>>,
-) {
-    ctx.events.lifecycle_in(project, action, paths::project(project), caller, context);
 }
 
 fn tag(description: &str, config: &shared_api::config::Map) -> ETag {

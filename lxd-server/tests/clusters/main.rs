@@ -54,6 +54,7 @@ mod placement;
 mod placement_groups;
 mod policies;
 mod pool_disks;
+mod profiles;
 mod project_networks;
 mod protection_status;
 pub(crate) mod provider;

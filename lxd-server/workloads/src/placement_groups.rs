@@ -1,15 +1,20 @@
 //! Placement groups. A change moves no instance, and only affects later choices of members.
 
+use lxd_member::access::Caller;
+use lxd_member::context::Context;
 use lxd_member::db::tables::placement_groups as table;
 use lxd_member::db::{Database, Tx, new_id};
 use lxd_member::error::{Error, Result};
+use lxd_member::events::old_name;
+use lxd_resources::everywhere::Patch;
+use lxd_resources::model::edit::Edit;
 use lxd_resources::model::links::{self, Change, Named, Referent};
 use lxd_resources::model::users::{Users, check_unused};
 use lxd_resources::model::{names, placement, projects};
 use shared_api::config::placement::validate;
 use shared_api::name::PlacementGroupName;
 use shared_api::paths;
-use shared_api::placement::{PlacementGroup, PlacementGroupsPost};
+use shared_api::placement::{PlacementGroup, PlacementGroupPut, PlacementGroupsPost};
 
 /// Returns the groups of a project, or of all projects.
 pub async fn list(db: &Database, project: Option<&str>) -> Result<Vec<PlacementGroup>> {
@@ -22,7 +27,12 @@ pub async fn get(db: &Database, project: &str, name: &str) -> Result<PlacementGr
 }
 
 /// Creates a group.
-pub async fn create(db: &Database, project: &str, request: PlacementGroupsPost) -> Result<()> {
+pub async fn create(
+    ctx: &Context,
+    who: &Caller,
+    project: &str,
+    request: PlacementGroupsPost,
+) -> Result<()> {
     let PlacementGroupsPost { name, description, config } = request;
     let new = PlacementGroup {
         name,
@@ -33,33 +43,50 @@ pub async fn create(db: &Database, project: &str, request: PlacementGroupsPost) 
     };
 
     let id = new_id();
-    db.write("create", |tx| {
+    let write = ctx.db.write("create", |tx| {
         check_new_name(tx, project, &new.name)?;
         store(tx, id, new.clone())
-    })
-    .await
+    });
+    write.await?;
+
+    let source = placement::url(project, &new.name);
+    ctx.events.lifecycle_in(project, "placement-group-created", source, who, None);
+    Ok(())
 }
 
-/// Changes the description and the keys of a group, unless `edit` returns an error.
-pub async fn change(
-    db: &Database,
+/// Changes a group. `unchanged` fails if the client has seen another version.
+pub async fn update(
+    ctx: &Context,
+    who: &Caller,
     project: &str,
     name: &str,
-    edit: impl Fn(&mut PlacementGroup) -> Result<()> + Sync,
+    unchanged: impl Fn(&PlacementGroup) -> Result<()> + Sync,
+    edit: Edit<PlacementGroupPut, Patch>,
 ) -> Result<()> {
-    db.write("change", |tx| {
-        let mut group = find(tx, project, name)?;
-        edit(&mut group)?;
+    let write = ctx.db.write("change", |tx| {
+        let group = find(tx, project, name)?;
+        unchanged(&group)?;
 
         let id = id(tx, project, name)?;
-        store(tx, id, group)
-    })
-    .await
+        let PlacementGroupPut { description, config } = edit.apply(group.clone(), merge);
+        store(tx, id, PlacementGroup { description, config, ..group })
+    });
+    write.await?;
+
+    let source = placement::url(project, name);
+    ctx.events.lifecycle_in(project, "placement-group-updated", source, who, None);
+    Ok(())
 }
 
 /// Renames a group, also in the instances, snapshots and profiles of its project.
-pub async fn rename(db: &Database, project: &str, name: &str, new: &str) -> Result<()> {
-    db.write("rename", |tx| {
+pub async fn rename(
+    ctx: &Context,
+    who: &Caller,
+    project: &str,
+    name: &str,
+    new: &str,
+) -> Result<()> {
+    let write = ctx.db.write("rename", |tx| {
         let group = find(tx, project, name)?;
         check_new_name(tx, project, new)?;
         let orphans = placement::orphans(tx)?;
@@ -75,21 +102,29 @@ pub async fn rename(db: &Database, project: &str, name: &str, new: &str) -> Resu
             )));
         }
         Ok(())
-    })
-    .await
+    });
+    write.await?;
+
+    let source = placement::url(project, new);
+    ctx.events.lifecycle_in(project, "placement-group-renamed", source, who, Some(old_name(name)));
+    Ok(())
 }
 
 /// Deletes a group that nothing uses.
-pub async fn delete(db: &Database, project: &str, name: &str) -> Result<()> {
-    db.write("delete", |tx| {
+pub async fn delete(ctx: &Context, who: &Caller, project: &str, name: &str) -> Result<()> {
+    let write = ctx.db.write("delete", |tx| {
         let mut users = Users::from([(name.to_owned(), find(tx, project, name)?.used_by)]);
         users.retain(|_, urls| !urls.is_empty());
         check_unused("Placement group", name, &users)?;
 
         let id = id(tx, project, name)?;
         table::delete(tx, id)
-    })
-    .await
+    });
+    write.await?;
+
+    let source = placement::url(project, name);
+    ctx.events.lifecycle_in(project, "placement-group-deleted", source, who, None);
+    Ok(())
 }
 
 fn check_new_name(tx: &mut Tx<'_>, project: &str, name: &str) -> Result<()> {
@@ -97,6 +132,14 @@ fn check_new_name(tx: &mut Tx<'_>, project: &str, name: &str) -> Result<()> {
     match table::id(tx, project, name)? {
         Some(_) => Err(Error::conflict(format_args!("Placement group \"{name}\" already exists"))),
         None => Ok(()),
+    }
+}
+
+fn merge(mut present: PlacementGroup, patch: Patch) -> PlacementGroupPut {
+    present.config.extend(patch.config);
+    PlacementGroupPut {
+        description: patch.description.unwrap_or(present.description),
+        config: present.config,
     }
 }
 

@@ -8,6 +8,8 @@ use lxd_member::context::Context;
 use lxd_member::db::tables::{profiles, references};
 use lxd_member::db::{Database, Tx, new_id};
 use lxd_member::error::{Error, Kind, Result};
+use lxd_member::events::old_name;
+use lxd_resources::model::edit::Edit;
 use lxd_resources::model::grants;
 use lxd_resources::model::links::{self, Change, Named, Referent};
 use lxd_resources::model::placement;
@@ -20,6 +22,7 @@ use shared_api::config::restrictions::Subject;
 use shared_api::config::usable::{self, Changes};
 use shared_api::config::{self, Devices, Map, device, instance};
 use shared_api::name::ProfileName;
+use shared_api::paths;
 use shared_api::profiles::{Profile, ProfilePut, ProfilesPost};
 
 /// The profile that always exists.
@@ -39,9 +42,9 @@ pub struct Patch {
 
 /// A profile before and after a change.
 #[derive(Clone, Debug)]
-pub struct Changed {
+struct Changed {
     /// The owning project.
-    pub project: String,
+    project: String,
     /// Its content before and after the change, if this member knew the former one.
     contents: Option<(profiles::Profile, profiles::Profile)>,
     /// Whether instances of projects that the client may not see use it.
@@ -60,7 +63,7 @@ struct Written {
 
 impl Changed {
     /// Returns the changes that the hosts of its instances have to check.
-    pub fn changes(&self) -> Changes {
+    fn changes(&self) -> Changes {
         let Some((old, new)) = &self.contents else { return Changes::default() };
         Changes::of(
             &usable::changed(&old.config, &new.config),
@@ -105,18 +108,111 @@ pub async fn get(db: &Database, project: &str, name: &str) -> Result<Profile> {
     Ok(Profile { used_by, ..show(profile) })
 }
 
-/// Creates a profile. Returns the owning project, as all functions that change a profile do.
-pub async fn create(db: &Database, place: Place<'_>, request: ProfilesPost) -> Result<String> {
-    create_with_id(db, place, new_id(), request).await
+/// Creates a profile, and returns the owning project.
+pub async fn create(ctx: &Context, place: Place<'_>, request: ProfilesPost) -> Result<String> {
+    create_with_id(ctx, place, new_id(), request).await
 }
 
 /// Creates a profile that [`discard`] can tell from its namesakes.
 pub async fn create_with_id(
-    db: &Database,
+    ctx: &Context,
     place: Place<'_>,
     id: i64,
     request: ProfilesPost,
 ) -> Result<String> {
+    let name = request.name.clone();
+    let home = insert(&ctx.db, place, id, request).await?;
+
+    ctx.events.lifecycle_in(&home, "profile-created", url(&name, &home), place.who, None);
+    Ok(home)
+}
+
+/// Checks the request for a new profile, except for its networks and the restrictions of the
+/// project.
+pub fn check(request: &ProfilesPost) -> Result<()> {
+    checked(&request.name)?;
+    instance::validate_profile(&request.config).map_err(Error::invalid)?;
+    device::validate(&request.devices).map_err(Error::invalid)
+}
+
+/// Changes a profile, and applies it to the instances that use it. `unchanged` fails if the client has seen another version.
+pub async fn update(
+    ctx: &Context,
+    place: Place<'_>,
+    name: &str,
+    unchanged: impl Fn(&Profile) -> Result<()> + Sync,
+    edit: Edit<ProfilePut, Patch>,
+) -> Result<()> {
+    let changed = change(&ctx.db, place, name, unchanged, edit).await?;
+    apply_profile(ctx, name, &changed).await?;
+
+    let home = changed.project;
+    ctx.events.lifecycle_in(&home, "profile-updated", url(name, &home), place.who, None);
+    Ok(())
+}
+
+/// Renames a profile, and returns the owning project.
+pub async fn rename(ctx: &Context, place: Place<'_>, old: &str, new: &str) -> Result<String> {
+    if old == DEFAULT {
+        return Err(Error::forbidden("The \"default\" profile cannot be renamed"));
+    }
+    checked(new)?;
+    let write = ctx.db.write("rename", |tx| {
+        let home = projects::home(tx, place.project)?;
+        profiles::rename(tx, home.id, old, new)?;
+
+        let profile = Named { kind: Referent::Profile, project: &home.name, name: old };
+        links::apply(tx, profile, Change::RenameTo(new))?;
+        Ok(home.name)
+    });
+    let home = write.await?;
+
+    let context = Some(old_name(old));
+    ctx.events.lifecycle_in(&home, "profile-renamed", url(new, &home), place.who, context);
+    Ok(home)
+}
+
+/// Deletes a profile.
+pub async fn delete(ctx: &Context, place: Place<'_>, name: &str) -> Result<()> {
+    if name == DEFAULT {
+        return Err(Error::forbidden("The \"default\" profile cannot be deleted"));
+    }
+    let write = ctx.db.write("delete", |tx| {
+        let home = projects::home(tx, place.project)?;
+        if has_foreign_users(tx, place.who, &home.name, name)? {
+            return Err(Error::invalid("Profile is currently in use"));
+        }
+        delete_unused(tx, home.id, name)?;
+
+        let profile = Named { kind: Referent::Profile, project: &home.name, name };
+        links::apply(tx, profile, Change::Delete)?;
+        Ok(home.name)
+    });
+    let home = write.await?;
+
+    ctx.events.lifecycle_in(&home, "profile-deleted", url(name, &home), place.who, None);
+    Ok(())
+}
+
+/// Deletes a profile unless its name belongs to one with another id.
+pub async fn discard(db: &Database, project: &str, name: &str, id: i64) -> Result<()> {
+    db.write_idempotent(|tx| {
+        let home = projects::home(tx, project)?.id;
+        if profiles::id(tx, home, name)? == Some(id) {
+            delete_unused(tx, home, name)
+        } else {
+            Ok(())
+        }
+    })
+    .await
+}
+
+/// Returns the URL of a profile in its owning project.
+pub fn url(name: &str, project: &str) -> String {
+    projects::url(paths::profile(name), project)
+}
+
+async fn insert(db: &Database, place: Place<'_>, id: i64, request: ProfilesPost) -> Result<String> {
     let ProfilesPost { config, description, devices, name } = request;
     checked(&name)?;
     let profile = &profiles::Profile { name, description, config: set(config), devices };
@@ -140,97 +236,6 @@ pub async fn create_with_id(
     .await
 }
 
-/// Checks the request for a new profile, except for its networks and the restrictions of the
-/// project.
-pub fn check(request: &ProfilesPost) -> Result<()> {
-    checked(&request.name)?;
-    instance::validate_profile(&request.config).map_err(Error::invalid)?;
-    device::validate(&request.devices).map_err(Error::invalid)
-}
-
-/// Replaces a profile. `unchanged` returns an error if the profile differs from the client's version.
-pub async fn replace(
-    db: &Database,
-    place: Place<'_>,
-    name: &str,
-    unchanged: impl Fn(&Profile) -> Result<()> + Sync,
-    request: ProfilePut,
-) -> Result<Changed> {
-    change(db, place, name, &unchanged, &|profile| {
-        let ProfilePut { config, description, devices } = request.clone();
-        (profile.config, profile.description, profile.devices) = (config, description, devices);
-    })
-    .await
-}
-
-/// Changes some fields of a profile. `unchanged` returns an error if the profile differs from the client's version.
-pub async fn patch(
-    db: &Database,
-    place: Place<'_>,
-    name: &str,
-    unchanged: impl Fn(&Profile) -> Result<()> + Sync,
-    request: Patch,
-) -> Result<Changed> {
-    change(db, place, name, &unchanged, &|profile| {
-        let Patch { config, description, devices } = request.clone();
-        profile.config.extend(config);
-        profile.devices.extend(devices);
-        if let Some(description) = description {
-            profile.description = description;
-        }
-    })
-    .await
-}
-
-/// Renames a profile.
-pub async fn rename(db: &Database, place: Place<'_>, old: &str, new: &str) -> Result<String> {
-    if old == DEFAULT {
-        return Err(Error::forbidden("The \"default\" profile cannot be renamed"));
-    }
-    checked(new)?;
-    db.write("rename", |tx| {
-        let home = projects::home(tx, place.project)?;
-        profiles::rename(tx, home.id, old, new)?;
-
-        let profile = Named { kind: Referent::Profile, project: &home.name, name: old };
-        links::apply(tx, profile, Change::RenameTo(new))?;
-        Ok(home.name)
-    })
-    .await
-}
-
-/// Deletes a profile.
-pub async fn delete(db: &Database, place: Place<'_>, name: &str) -> Result<String> {
-    if name == DEFAULT {
-        return Err(Error::forbidden("The \"default\" profile cannot be deleted"));
-    }
-    db.write("delete", |tx| {
-        let home = projects::home(tx, place.project)?;
-        if has_foreign_users(tx, place.who, &home.name, name)? {
-            return Err(Error::invalid("Profile is currently in use"));
-        }
-        delete_unused(tx, home.id, name)?;
-
-        let profile = Named { kind: Referent::Profile, project: &home.name, name };
-        links::apply(tx, profile, Change::Delete)?;
-        Ok(home.name)
-    })
-    .await
-}
-
-/// Deletes a profile unless its name belongs to one with another id.
-pub async fn discard(db: &Database, project: &str, name: &str, id: i64) -> Result<()> {
-    db.write_idempotent(|tx| {
-        let home = projects::home(tx, project)?.id;
-        if profiles::id(tx, home, name)? == Some(id) {
-            delete_unused(tx, home, name)
-        } else {
-            Ok(())
-        }
-    })
-    .await
-}
-
 fn delete_unused(tx: &mut Tx<'_>, project: ProjectId, name: &str) -> Result<()> {
     check_unused("Profile", name, &users(references::profiles(tx, project)?))?;
     profiles::delete(tx, project, name)
@@ -240,17 +245,16 @@ async fn change(
     db: &Database,
     place: Place<'_>,
     name: &str,
-    unchanged: &(dyn Fn(&Profile) -> Result<()> + Sync),
-    change: &(dyn Fn(&mut profiles::Profile) + Sync),
+    unchanged: impl Fn(&Profile) -> Result<()> + Sync,
+    edit: Edit<ProfilePut, Patch>,
 ) -> Result<Changed> {
     let present = |tx: &mut Tx<'_>, project| {
         find(tx, project, name)
             .map_err(|error| error.prefix(format_args!("Failed to retrieve profile \"{name}\"")))
     };
-    let changed = |mut profile: profiles::Profile| {
-        change(&mut profile);
-        profile.config = set(std::mem::take(&mut profile.config));
-        profile
+    let changed = |profile: profiles::Profile| {
+        let ProfilePut { config, description, devices } = edit.apply(profile.clone(), merge);
+        profiles::Profile { config: set(config), description, devices, ..profile }
     };
     // This member may not know a new profile yet. The change itself finds it.
     let former = db.read_local(|tx| {
@@ -292,8 +296,18 @@ async fn change(
     Ok(Changed { project, contents, has_foreign_users: is_shared, reach })
 }
 
+fn merge(mut present: profiles::Profile, patch: Patch) -> ProfilePut {
+    present.config.extend(patch.config);
+    present.devices.extend(patch.devices);
+    ProfilePut {
+        config: present.config,
+        description: patch.description.unwrap_or(present.description),
+        devices: present.devices,
+    }
+}
+
 /// Undoes a change that instances could not apply, unless the profile has been changed again, and returns the reason.
-pub async fn restore(db: &Database, changed: &Changed, reason: Error) -> Result<()> {
+async fn restore(db: &Database, changed: &Changed, reason: Error) -> Result<()> {
     let Changed { project, contents, has_foreign_users, .. } = changed;
     let reason = if *has_foreign_users { conceal(reason) } else { reason };
     let device_id = new_id();
@@ -366,7 +380,7 @@ fn show(profile: profiles::Profile) -> Profile {
 
 /// Applies a changed profile to the running instances that use it, on all members. A member that is offline does so when
 /// it starts. If an instance cannot apply it, the former profile is restored.
-pub async fn apply_profile(ctx: &Context, name: &str, changed: &Changed) -> Result<()> {
+async fn apply_profile(ctx: &Context, name: &str, changed: &Changed) -> Result<()> {
     if let Some(ended) = ctx.db.finished_result() {
         return ended;
     }

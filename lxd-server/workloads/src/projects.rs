@@ -1,6 +1,7 @@
 //! Projects. Each has its own profiles and networks, or uses those of `default`.
 
 use base::id::ProjectId;
+use lxd_member::access::Caller;
 use lxd_member::context::Context;
 use lxd_member::db::tables::scope::{Scope, name_of};
 use lxd_member::db::tables::{
@@ -8,8 +9,10 @@ use lxd_member::db::tables::{
 };
 use lxd_member::db::{Database, Tx, new_id};
 use lxd_member::error::{Error, Result};
+use lxd_member::events::old_name;
 use lxd_member::operations::NewOperation;
 use lxd_resources::everywhere::Patch;
+use lxd_resources::model::edit::Edit;
 use lxd_resources::model::links::{self, Change, Named, Referent};
 use lxd_resources::model::projects::{find, id, url};
 use lxd_resources::model::{names, policy, project_limits, protect, schema};
@@ -68,21 +71,24 @@ pub async fn state(db: &Database, name: &str) -> Result<ProjectState> {
 }
 
 /// Creates a project, with an empty profile `default` if it has its own profiles.
-pub async fn create(db: &Database, request: ProjectsPost) -> Result<()> {
+pub async fn create(ctx: &Context, who: &Caller, request: ProjectsPost) -> Result<()> {
     let request = checked(request)?;
     let ProjectsPost { config, description, name } = request;
     let new = &projects::Project { id: ProjectId::random(), name, description, config };
-    require_upgraded(db, new)?;
+    require_upgraded(&ctx.db, new)?;
     let profile = new_id();
-    db.write("create", |tx| {
+    let write = ctx.db.write("create", |tx| {
         protect::check_names(tx, &new.config)?;
         projects::insert(tx, new).map_err(|error| {
             error.prefix(format_args!("Failed creating project \"{}\"", new.name))
         })?;
         scoped::check_project(tx, &Map::new(), new)?;
         if has(&new.config, PROFILES) { create_default_profile(tx, new, profile) } else { Ok(()) }
-    })
-    .await
+    });
+    write.await?;
+
+    ctx.events.lifecycle_in(&new.name, "project-created", paths::project(&new.name), who, None);
+    Ok(())
 }
 
 /// Checks the request for a new project. Returns it with the initial features and without empty
@@ -106,35 +112,40 @@ pub fn check_change(name: &str, old: &Map, new: &Map) -> Result<()> {
     Ok(())
 }
 
-/// Replaces a project. `unchanged` returns an error if the project differs from the client's version.
-pub async fn replace(
-    db: &Database,
+/// Changes a project. `unchanged` fails if the client has seen another version.
+pub async fn update(
+    ctx: &Context,
+    who: &Caller,
     name: &str,
     unchanged: impl Fn(&ProjectPut) -> Result<()> + Sync,
-    request: ProjectPut,
+    edit: Edit<ProjectPut, Patch>,
 ) -> Result<()> {
-    change(db, name, &unchanged, &|_| request.clone()).await
-}
+    let profile = new_id();
+    let write = ctx.db.write("change", |tx| {
+        let present = find(tx, name)?;
+        let projects::Project { id, name, description, config } = present.clone();
+        let old = ProjectPut { config, description };
+        unchanged(&old)?;
+        let ProjectPut { mut config, description } = edit.apply(old.clone(), merge);
+        config.retain(|_, value| !value.is_empty());
+        check_change(&name, &old.config, &config)?;
+        protect::check_names(tx, &usable::changed(&old.config, &config))?;
+        let new = projects::Project { id, name, description, config };
+        require_upgraded(&ctx.db, &new)?;
+        switch_features(tx, &old.config, &new, profile)?;
+        policy::check_contents(tx, &present, &new)?;
+        project_limits::check_change(tx, &old.config, &new)?;
+        projects::update(tx, &new)?;
+        scoped::check_project(tx, &old.config, &new)
+    });
+    write.await?;
 
-/// Changes some fields of a project. `unchanged` returns an error if the project differs from the client's version.
-pub async fn patch(
-    db: &Database,
-    name: &str,
-    unchanged: impl Fn(&ProjectPut) -> Result<()> + Sync,
-    request: Patch,
-) -> Result<()> {
-    change(db, name, &unchanged, &|now| {
-        let Patch { config, description } = request.clone();
-        let mut new = now.clone();
-        new.config.extend(config);
-        new.description = description.unwrap_or(new.description);
-        new
-    })
-    .await
+    ctx.events.lifecycle_in(name, "project-updated", paths::project(name), who, None);
+    Ok(())
 }
 
 /// Renames a project. The returned operation completes immediately.
-pub async fn rename(ctx: &Context, old: &str, new: &str) -> Result<Operation> {
+pub async fn rename(ctx: &Context, who: &Caller, old: &str, new: &str) -> Result<Operation> {
     if old == DEFAULT {
         return Err(Error::forbidden("The 'default' project cannot be renamed"));
     }
@@ -155,16 +166,19 @@ pub async fn rename(ctx: &Context, old: &str, new: &str) -> Result<Operation> {
     renamed.await?;
     let task =
         NewOperation { description: "Renaming project".to_owned(), ..NewOperation::default() };
-    ctx.operations.spawn(task, |_| async { Ok(()) })
+    let operation = ctx.operations.spawn(task, |_| async { Ok(()) })?;
+
+    ctx.events.lifecycle_in(new, "project-renamed", paths::project(new), who, Some(old_name(old)));
+    Ok(operation)
 }
 
 /// Deletes a project that is empty except for its profile `default`. Certificates that are
 /// restricted to it remain and lose this project.
-pub async fn delete(db: &Database, name: &str) -> Result<()> {
+pub async fn delete(ctx: &Context, who: &Caller, name: &str) -> Result<()> {
     if name == DEFAULT {
         return Err(Error::forbidden("The 'default' project cannot be deleted"));
     }
-    db.write("delete", |tx| {
+    let write = ctx.db.write("delete", |tx| {
         let project = find(tx, name);
         let project =
             project.map_err(|error| error.prefix(format_args!("Fetch project \"{name}\"")))?;
@@ -173,35 +187,19 @@ pub async fn delete(db: &Database, name: &str) -> Result<()> {
         }
         links::apply(tx, Named::in_cluster(Referent::Project, name), Change::Delete)?;
         projects::delete(tx, project.id)
-    })
-    .await
+    });
+    write.await?;
+
+    ctx.events.lifecycle_in(name, "project-deleted", paths::project(name), who, None);
+    Ok(())
 }
 
-async fn change(
-    db: &Database,
-    name: &str,
-    unchanged: &(dyn Fn(&ProjectPut) -> Result<()> + Sync),
-    change: &(dyn Fn(&ProjectPut) -> ProjectPut + Sync),
-) -> Result<()> {
-    let profile = new_id();
-    db.write("change", |tx| {
-        let present = find(tx, name)?;
-        let projects::Project { id, name, description, config } = present.clone();
-        let old = ProjectPut { config, description };
-        unchanged(&old)?;
-        let ProjectPut { mut config, description } = change(&old);
-        config.retain(|_, value| !value.is_empty());
-        check_change(&name, &old.config, &config)?;
-        protect::check_names(tx, &usable::changed(&old.config, &config))?;
-        let new = projects::Project { id, name, description, config };
-        require_upgraded(db, &new)?;
-        switch_features(tx, &old.config, &new, profile)?;
-        policy::check_contents(tx, &present, &new)?;
-        project_limits::check_change(tx, &old.config, &new)?;
-        projects::update(tx, &new)?;
-        scoped::check_project(tx, &old.config, &new)
-    })
-    .await
+fn merge(mut present: ProjectPut, patch: Patch) -> ProjectPut {
+    present.config.extend(patch.config);
+    ProjectPut {
+        config: present.config,
+        description: patch.description.unwrap_or(present.description),
+    }
 }
 
 /// Rejects a project with its own networks while members of earlier releases would resolve its names in `default`.

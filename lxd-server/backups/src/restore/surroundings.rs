@@ -20,7 +20,6 @@ use serde::{Deserialize, Serialize};
 use shared_api::config::placement::GROUP;
 use shared_api::config::protect::POLICY;
 use shared_api::config::{Devices, device};
-use shared_api::paths;
 use shared_api::profiles::{Profile, ProfilesPost};
 
 /// Deletes an object that a restore has created for an instance, unless something uses it.
@@ -127,13 +126,11 @@ impl Restore<'_> {
             let name = &profile.name;
             let object = Created::Profile { project: project.to_owned(), name: name.clone(), id };
             job.undo(&DiscardRestored { instance, object }).await?;
-            let created = profiles::create_with_id(&ctx.db, self.place, id, new).await;
-            let home = created.map_err(|error| {
+            let created = profiles::create_with_id(ctx, self.place, id, new).await;
+            created.map_err(|error| {
                 error.prefix(format_args!("Failed to restore profile \"{name}\""))
             })?;
 
-            let source = projects::url(paths::profile(name), &home);
-            ctx.events.lifecycle_in(&home, "profile-created", source, self.place.who, None);
             self.notes.add(format!("Profile \"{name}\" was created from the backup"));
         }
         Ok(())

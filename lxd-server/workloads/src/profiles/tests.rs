@@ -44,10 +44,10 @@ async fn invalid_profiles_are_rejected_with_lxds_error() {
             "Device validation failed for \"d\": Failed loading device \"d\": Failed to load network \"nope\" for project \"default\": Network not found",
         ),
     ] {
-        let error = create(&db, ROOT, request).await.unwrap_err();
+        let error = insert(&db, ROOT, new_id(), request).await.unwrap_err();
         assert_eq!((error.kind, error.message.as_str()), (Kind::Invalid, text));
     }
-    let taken = create(&db, ROOT, post("default", &[], &[])).await.unwrap_err();
+    let taken = insert(&db, ROOT, new_id(), post("default", &[], &[])).await.unwrap_err();
     let text = "Error inserting \"default\" into database: The profile already exists";
     assert_eq!((taken.kind, taken.message.as_str()), (Kind::Conflict, text));
     let elsewhere = list(&db, "nope").await.unwrap_err();
@@ -60,46 +60,30 @@ async fn patch_keeps_omitted_fields() {
     let db = testing::database().await;
     let root = [("type", "disk"), ("path", "/"), ("pool", "local")];
     let request = post("web", &[("user.a", "1"), ("user.b", "")], &root);
-    create(&db, ROOT, request).await.unwrap();
+    insert(&db, ROOT, new_id(), request).await.unwrap();
     let gap = Devices::from([("gap".to_owned(), map(&[("type", "none")]))]);
-    let change = Patch {
+    let patch = Patch {
         config: map(&[("user.a", ""), ("user.c", "3")]),
         description: Some("text".to_owned()),
         devices: gap,
     };
-    patch(&db, ROOT, "web", accept_all, change).await.unwrap();
+    change(&db, ROOT, "web", accept_all, Edit::Patch(patch)).await.unwrap();
     let web = get(&db, "default", "web").await.unwrap();
     assert_eq!((web.description.as_str(), &web.config), ("text", &map(&[("user.c", "3")])));
     assert_eq!(web.devices.keys().collect::<Vec<_>>(), ["d", "gap"]);
     assert_eq!(web.devices["d"], map(&root));
 
-    let put = ProfilePut::default();
-    replace(&db, ROOT, "web", accept_all, put.clone()).await.unwrap();
+    let put = Edit::Replace(ProfilePut::default());
+    change(&db, ROOT, "web", accept_all, put.clone()).await.unwrap();
     let web = get(&db, "default", "web").await.unwrap();
     let bare = Profile { name: "web".to_owned(), ..Profile::default() };
     assert_eq!(web, bare);
 
     let stale = |_: &Profile| Err(Error::new(Kind::Stale, "changed"));
-    let rejected = replace(&db, ROOT, "web", stale, put.clone()).await.unwrap_err();
+    let rejected = change(&db, ROOT, "web", stale, put.clone()).await.unwrap_err();
     assert_eq!(rejected.kind, Kind::Stale);
-    let missing = replace(&db, ROOT, "nope", accept_all, put).await.unwrap_err();
+    let missing = change(&db, ROOT, "nope", accept_all, put).await.unwrap_err();
     assert_eq!(missing.message, "Failed to retrieve profile \"nope\": Profile not found");
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn the_default_profile_cannot_be_renamed_or_deleted() {
-    let db = testing::database().await;
-    let renamed = rename(&db, ROOT, "default", "x").await.unwrap_err();
-    assert_eq!(renamed.message, "The \"default\" profile cannot be renamed");
-    let deleted = delete(&db, ROOT, "default").await.unwrap_err();
-    assert_eq!(deleted.message, "The \"default\" profile cannot be deleted");
-    create(&db, ROOT, post("a", &[], &[])).await.unwrap();
-    rename(&db, ROOT, "a", "b").await.unwrap();
-    let (all, home) = names(&db, "default").await.unwrap();
-    assert_eq!((all, home.as_str()), (vec!["b".to_owned(), "default".to_owned()], "default"));
-    delete(&db, ROOT, "b").await.unwrap();
-    let missing = get(&db, "default", "b").await.unwrap_err();
-    assert_eq!(missing.message, "Fetch profile: Profile not found");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -108,11 +92,11 @@ async fn projects_list_their_profiles_and_networks() {
     let new = &New { id: 7, name: "br0", description: "", kind: "bridge" };
     db.write_idempotent(|tx| NETWORKS.insert(tx, new)).await.unwrap();
     let nic = [("type", "nic"), ("network", "br0")];
-    let pending = create(&db, ROOT, post("web", &[], &nic)).await.unwrap_err();
+    let pending = insert(&db, ROOT, new_id(), post("web", &[], &nic)).await.unwrap_err();
     let text = "Device validation failed for \"d\": Specified network is not fully created";
     assert_eq!(pending.message, text);
     db.write_idempotent(|tx| NETWORKS.set_state(tx, 7, State::Created)).await.unwrap();
-    create(&db, ROOT, post("web", &[], &nic)).await.unwrap();
+    insert(&db, ROOT, new_id(), post("web", &[], &nic)).await.unwrap();
     let default = projects::get(&db, "default").await.unwrap();
     assert_eq!(
         default.used_by,
