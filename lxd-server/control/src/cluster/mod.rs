@@ -24,9 +24,9 @@ pub use leader::control_loop::{
 pub use listing::{database_members, member, members, overview, raft_nodes};
 pub use membership::accept::{abandon, accept, activate, renew};
 pub use membership::certificate::{CertificateSwitch, replace_certificate, use_stored_certificate};
-pub use membership::edit::{MemberPatch, patch_member, replace_member};
+pub use membership::edit::{MemberPatch, update_member};
 pub use membership::groups::{
-    GroupPatch, create_group, delete_group, group, groups, patch_group, rename_group, replace_group,
+    GroupPatch, create_group, delete_group, group, groups, rename_group, update_group,
 };
 pub use membership::invite::{Credential, admit, invite, revoke, token_operations};
 pub use membership::key_rotation::{KeyRotation, rotate_keys};

@@ -10,24 +10,45 @@ mod rebalance;
 pub mod reboot;
 pub mod restore;
 
-pub use evacuate::{evacuate, resume_evacuation};
+pub use evacuate::resume_evacuation;
 pub use plan::plan_evacuation;
 pub use rebalance::plan_rebalance;
-pub use reboot::reboot;
-pub use restore::restore;
 
+use lxd_member::access::Caller;
 use lxd_member::context::Context;
 use lxd_member::db::tables::instances::Instance;
 use lxd_member::db::tables::members::{self, State};
 use lxd_member::error::{Error, Kind, Result};
 use lxd_member::jobs::Object;
 use lxd_member::operations::{Metadata, Progress};
+use shared_api::cluster::MemberStatePost;
+use shared_api::operations::Operation;
+use shared_api::paths;
 use std::time::Duration;
 
 /// Locked while instances of this member are moved away or back.
 const MAINTENANCE: Object = Object::only("maintenance of this member");
 /// Pause before the database is tried again while it has no quorum.
 const PAUSE: Duration = Duration::from_secs(1);
+
+/// Evacuates, reboots or restores this member, to which the request for `name` was forwarded.
+pub async fn change_state(
+    ctx: &Context,
+    who: &Caller,
+    name: &str,
+    request: &MemberStatePost,
+) -> Result<Operation> {
+    let started = match request.action.as_str() {
+        "evacuate" => evacuate::evacuate(ctx, &request.mode).await,
+        "reboot" => reboot::reboot(ctx).await,
+        "restore" => restore::restore(ctx).await,
+        action => Err(Error::invalid(format_args!("Unknown action \"{action}\""))),
+    }?;
+
+    let action = format!("cluster-member-{}-requested", request.action);
+    ctx.events.lifecycle(&action, paths::cluster_member(name), who, None);
+    Ok(started)
+}
 
 /// Waits until the cluster has a quorum, and checks that the member still has the state for which the caller works.
 ///

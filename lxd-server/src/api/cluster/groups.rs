@@ -1,7 +1,7 @@
 //! `/1.0/cluster/groups`: cluster groups.
 
 use crate::http::etag::{ETag, IfMatch};
-use crate::http::extract::{Body, Path, Query};
+use crate::http::extract::{Body, EditBody, Path, Query};
 use crate::http::respond::{Created, Empty, Tagged, listing};
 use crate::http::routing::{Router, Scope, get, post, put};
 use axum::extract::State;
@@ -10,12 +10,11 @@ use lxd_control::cluster::{self, GroupPatch};
 use lxd_member::access::{Action, Caller};
 use lxd_member::context::Context;
 use lxd_member::error::Result;
-use serde_json::Map;
 use shared_api::cluster::{ClusterGroup, ClusterGroupPost, ClusterGroupPut, ClusterGroupsPost};
 use shared_api::paths;
 
 pub(super) fn routes() -> Router {
-    let change = put(replace).patch(patch).post(rename).delete(delete);
+    let change = put(update).patch(update).post(rename).delete(delete);
     Router::new(Scope::Server)
         .route(paths::CLUSTER_GROUPS, get(list).needs(Action::View).shared())
         .route(paths::CLUSTER_GROUPS, post(create).needs(Action::Edit))
@@ -33,10 +32,8 @@ async fn create(
     State(ctx): State<Context>,
     Body(request): Body<ClusterGroupsPost>,
 ) -> Result<Created> {
-    cluster::create_group(&ctx, &request).await?;
-    let location = paths::cluster_group(&request.name);
-    ctx.events.lifecycle("cluster-group-created", &location, &caller, None);
-    Ok(Created { location })
+    cluster::create_group(&ctx, &caller, &request).await?;
+    Ok(Created { location: paths::cluster_group(&request.name) })
 }
 
 async fn show(
@@ -48,28 +45,16 @@ async fn show(
     Ok(Tagged(group, tag))
 }
 
-async fn replace(
+async fn update(
     caller: Caller,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     condition: IfMatch,
-    Body(request): Body<ClusterGroupPut>,
+    EditBody(edit): EditBody<ClusterGroupPut, GroupPatch>,
 ) -> Result<Empty> {
     let unchanged = |group: &ClusterGroup| condition.check(&tag(group));
-    let group = cluster::replace_group(&ctx, &name, unchanged, &request).await?;
-    Ok(updated(&ctx, &caller, group))
-}
-
-async fn patch(
-    caller: Caller,
-    State(ctx): State<Context>,
-    Path(name): Path<String>,
-    condition: IfMatch,
-    Body(request): Body<GroupPatch>,
-) -> Result<Empty> {
-    let unchanged = |group: &ClusterGroup| condition.check(&tag(group));
-    let group = cluster::patch_group(&ctx, &name, unchanged, &request).await?;
-    Ok(updated(&ctx, &caller, group))
+    cluster::update_group(&ctx, &caller, &name, unchanged, edit).await?;
+    Ok(Empty)
 }
 
 async fn rename(
@@ -78,11 +63,8 @@ async fn rename(
     Path(name): Path<String>,
     Body(request): Body<ClusterGroupPost>,
 ) -> Result<Created> {
-    cluster::rename_group(&ctx, &name, &request.name).await?;
-    let location = paths::cluster_group(&request.name);
-    let context = Map::from_iter([("old_name".to_owned(), name.into())]);
-    ctx.events.lifecycle("cluster-group-renamed", &location, &caller, Some(context));
-    Ok(Created { location })
+    cluster::rename_group(&ctx, &caller, &name, &request.name).await?;
+    Ok(Created { location: paths::cluster_group(&request.name) })
 }
 
 async fn delete(
@@ -90,19 +72,8 @@ async fn delete(
     State(ctx): State<Context>,
     Path(name): Path<String>,
 ) -> Result<Empty> {
-    cluster::delete_group(&ctx, &name).await?;
-    ctx.events.lifecycle("cluster-group-deleted", paths::cluster_group(&name), &caller, None);
+    cluster::delete_group(&ctx, &caller, &name).await?;
     Ok(Empty)
-}
-
-fn updated(ctx: &Context, caller: &Caller, group: ClusterGroup) -> Empty {
-    let url = paths::cluster_group(&group.name);
-    let context = [
-        ("description".to_owned(), group.description.into()),
-        ("members".to_owned(), group.members.into()),
-    ];
-    ctx.events.lifecycle("cluster-group-updated", url, caller, Some(Map::from_iter(context)));
-    Empty
 }
 
 /// Returns the entity tag that LXD sends with a group. LXD itself compares `If-Match` with a different one, which

@@ -1,17 +1,17 @@
 //! `/1.0/cluster/members`: the members of the cluster, and join tokens for new ones.
 
 use crate::http::etag::{ETag, IfMatch};
-use crate::http::extract::{Body, Path, Query};
+use crate::http::extract::{Body, EditBody, Path, Query};
 use crate::http::owner::{Arrival, Choice, Owner};
 use crate::http::respond::{Accepted, Empty, Sync, Tagged, listing};
 use crate::http::routing::{Router, Scope, delete, get, post, put};
 use axum::extract::State;
 use axum::response::Response;
 use lxd_control::cluster::{self, MemberPatch};
-use lxd_control::maintenance::{evacuate, plan, reboot, restore};
+use lxd_control::maintenance::{self, plan};
 use lxd_member::access::{Action, Caller};
 use lxd_member::context::Context;
-use lxd_member::error::{Error, Result};
+use lxd_member::error::Result;
 use lxd_member::peers::lookup;
 use lxd_resources::model::member;
 use shared_api::cluster::{
@@ -25,7 +25,7 @@ pub(super) fn routes() -> Router {
         .route(paths::CLUSTER_MEMBERS, get(list).needs(Action::View).shared())
         .route(paths::CLUSTER_MEMBERS, post(create).needs(Action::Administer))
         .route(paths::CLUSTER_MEMBER, get(show).needs(Action::View))
-        .route(paths::CLUSTER_MEMBER, put(replace).patch(patch).needs(Action::Edit))
+        .route(paths::CLUSTER_MEMBER, put(update).patch(update).needs(Action::Edit))
         .route(paths::CLUSTER_MEMBER, remove)
         .at(Owner::Member)
         .route(paths::CLUSTER_MEMBER, post(rename).needs(Action::Administer))
@@ -44,10 +44,7 @@ async fn create(
     State(ctx): State<Context>,
     Body(request): Body<MembersPost>,
 ) -> Result<Accepted> {
-    let token = cluster::invite(&ctx, &request).await?;
-    let source = paths::cluster_member(&request.server_name);
-    ctx.events.lifecycle("cluster-token-created", source, &caller, None);
-    Ok(Accepted(token))
+    cluster::invite(&ctx, &caller, &request).await.map(Accepted)
 }
 
 async fn show(State(ctx): State<Context>, Path(name): Path<String>) -> Result<Tagged<Member>> {
@@ -56,29 +53,15 @@ async fn show(State(ctx): State<Context>, Path(name): Path<String>) -> Result<Ta
     Ok(Tagged(member, tag))
 }
 
-async fn replace(
+async fn update(
     caller: Caller,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     condition: IfMatch,
-    Body(request): Body<MemberPut>,
+    EditBody(edit): EditBody<MemberPut, MemberPatch>,
 ) -> Result<Empty> {
     let unchanged = |member: &Member| condition.check(&tag(member));
-    cluster::replace_member(&ctx, &name, unchanged, &request).await?;
-    ctx.events.lifecycle("cluster-member-updated", paths::cluster_member(&name), &caller, None);
-    Ok(Empty)
-}
-
-async fn patch(
-    caller: Caller,
-    State(ctx): State<Context>,
-    Path(name): Path<String>,
-    condition: IfMatch,
-    Body(request): Body<MemberPatch>,
-) -> Result<Empty> {
-    let unchanged = |member: &Member| condition.check(&tag(member));
-    cluster::patch_member(&ctx, &name, unchanged, &request).await?;
-    ctx.events.lifecycle("cluster-member-updated", paths::cluster_member(&name), &caller, None);
+    cluster::update_member(&ctx, &caller, &name, unchanged, edit).await?;
     Ok(Empty)
 }
 
@@ -115,10 +98,7 @@ async fn rename(
     Path(name): Path<String>,
     Body(request): Body<MemberPost>,
 ) -> Result<Empty> {
-    cluster::rename_member(&ctx, &request.server_name).await?;
-    let old = [("old_name".to_owned(), name.into())].into_iter().collect();
-    let source = paths::cluster_member(&request.server_name);
-    ctx.events.lifecycle("cluster-member-renamed", source, &caller, Some(old));
+    cluster::rename_member(&ctx, &caller, &name, &request.server_name).await?;
     Ok(Empty)
 }
 
@@ -141,20 +121,11 @@ async fn plan_evacuation(
     plan::plan_evacuation(&ctx, mode).await.map(Sync)
 }
 
-/// Evacuates, reboots or restores this member, to which the request was forwarded.
 async fn change_state(
     caller: Caller,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     Body(request): Body<MemberStatePost>,
 ) -> Result<Accepted> {
-    let started = match request.action.as_str() {
-        "evacuate" => evacuate::evacuate(&ctx, &request.mode).await,
-        "reboot" => reboot::reboot(&ctx).await,
-        "restore" => restore::restore(&ctx).await,
-        action => Err(Error::invalid(format_args!("Unknown action \"{action}\""))),
-    }?;
-    let action = format!("cluster-member-{}-requested", request.action);
-    ctx.events.lifecycle(&action, paths::cluster_member(name), &caller, None);
-    Ok(Accepted(started))
+    maintenance::change_state(&ctx, &caller, &name, &request).await.map(Accepted)
 }

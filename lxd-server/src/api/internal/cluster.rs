@@ -10,10 +10,9 @@ use base::id::MemberId;
 use lxd_control::cluster::{
     self, Accept, Accepted, Preflight, PreflightReport, Reach, Rejoin, Removal,
 };
-use lxd_member::access::{Action, Caller, Entity};
+use lxd_member::access::{Action, Caller};
 use lxd_member::context::Context;
 use lxd_member::error::{ErrorContext, Result};
-use lxd_member::peers::lookup;
 use shared_api::paths;
 
 /// Returns the routes of this module.
@@ -65,14 +64,7 @@ async fn activate(
     State(ctx): State<Context>,
     Path(node): Path<MemberId>,
 ) -> Result<Empty> {
-    cluster::activate(&ctx, fingerprint(&joiner)?, node).await?;
-    // If the request is repeated, its sender is a member already.
-    if !joiner.may(Action::Coordinate, Entity::Server)
-        && let Ok(new) = lookup::existing(&ctx, node).await
-    {
-        let source = paths::cluster_member(new.name);
-        ctx.events.lifecycle("cluster-member-added", source, &joiner, None);
-    }
+    cluster::activate(&ctx, &joiner, node).await?;
     Ok(Empty)
 }
 

@@ -3,6 +3,7 @@
 use super::{loopback, remote, server};
 use axum::http::Method;
 use lxd_control::cluster;
+use lxd_member::access::Caller;
 use lxd_member::tls::KeyPair;
 use serde_json::{Value, json};
 use shared_api::cluster::{JoinToken, JoinTokenMetadata, MembersPost};
@@ -31,7 +32,7 @@ async fn a_join_survives_a_wrong_clock() {
     let server = server().await;
     cluster::bootstrap(&server.ctx, &"n1".parse().unwrap(), &loopback()).await.unwrap();
     let post = MembersPost { server_name: "n2".to_owned(), ..MembersPost::default() };
-    let operation = cluster::invite(&server.ctx, &post).await.unwrap();
+    let operation = cluster::invite(&server.ctx, &Caller::Daemon, &post).await.unwrap();
     let metadata = Value::Object(operation.metadata.clone().unwrap());
     let metadata: JoinTokenMetadata = serde_json::from_value(metadata).unwrap();
     let token = JoinToken::from(metadata).encode();

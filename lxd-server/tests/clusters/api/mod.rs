@@ -31,6 +31,7 @@ mod trust;
 
 use crate::loopback;
 use lxd_control::cluster;
+use lxd_member::access::Caller;
 use lxd_member::context::Context;
 use lxd_member::events::{Events, Filter};
 use lxd_member::listen::{Certificate, Peer};
@@ -343,7 +344,7 @@ async fn joiners_may_only_join() {
     let server = server().await;
     cluster::bootstrap(&server.ctx, &"n1".parse().unwrap(), &loopback()).await.unwrap();
     let post = MembersPost { server_name: "n2".to_owned(), ..MembersPost::default() };
-    let operation = cluster::invite(&server.ctx, &post).await.unwrap();
+    let operation = cluster::invite(&server.ctx, &Caller::Daemon, &post).await.unwrap();
     let listed = server.get(&SOCKET, "/1.0/operations").await.metadata();
     assert_eq!(listed, json!({"running": [format!("/1.0/operations/{}", operation.id)]}));
     let metadata = Value::Object(operation.metadata.clone().unwrap());
@@ -394,7 +395,7 @@ async fn revoking_a_token_cancels_its_join_and_events_hide_its_secret() {
     let filter = Filter { kinds: vec![Kind::Operation], project: None };
     let mut events = server.ctx.events.subscribe(filter);
     let post = MembersPost { server_name: "n2".to_owned(), ..MembersPost::default() };
-    let operation = cluster::invite(&server.ctx, &post).await.unwrap();
+    let operation = cluster::invite(&server.ctx, &Caller::Daemon, &post).await.unwrap();
     let metadata = Value::Object(operation.metadata.clone().unwrap());
     let metadata: JoinTokenMetadata = serde_json::from_value(metadata).unwrap();
     let event = serde_json::to_string(&*events.next().await.unwrap()).unwrap();

@@ -11,18 +11,21 @@ use base::{clock, limits};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use jiff::Timestamp;
+use lxd_member::access::{Action, Caller, Entity};
 use lxd_member::context::Context;
 use lxd_member::db::tables::members::{self, Member};
 use lxd_member::db::tables::tokens::{self, End, Join};
 use lxd_member::db::tables::{certificates, groups};
 use lxd_member::db::{self, Tx};
 use lxd_member::error::{Error, ErrorContext, Result};
+use lxd_member::peers::lookup;
 use lxd_member::release;
 use lxd_member::tls::Membership;
 use lxd_resources::everywhere::ObjectKind;
 use lxd_resources::networks::Networks;
 use lxd_resources::pools::Pools;
 use shared_api::name::MemberName;
+use shared_api::paths;
 use std::collections::BTreeMap;
 
 /// Assigns a node id to the joiner with this certificate, and returns its replica's certificate and the cluster's keys.
@@ -112,7 +115,8 @@ fn insert_joiner(tx: &mut Tx<'_>, request: &Accept, name: &str) -> Result<Member
 
 /// Turns the joiner into a member. Its certificate becomes trusted, and its token is used up. Repeating the call
 /// changes nothing.
-pub async fn activate(ctx: &Context, fingerprint: &str, node: MemberId) -> Result<()> {
+pub async fn activate(ctx: &Context, joiner: &Caller, node: MemberId) -> Result<()> {
+    let fingerprint = joiner.fingerprint().context("identify the server")?;
     let now = clock::now();
     let id = db::new_id();
     let write = ctx.db.write("activate", |tx| {
@@ -144,6 +148,13 @@ pub async fn activate(ctx: &Context, fingerprint: &str, node: MemberId) -> Resul
     });
     write.await?;
     reached("member: activated");
+
+    // If the request is repeated, its sender is a member already.
+    if !joiner.may(Action::Coordinate, Entity::Server)
+        && let Ok(new) = lookup::existing(ctx, node).await
+    {
+        ctx.events.lifecycle("cluster-member-added", paths::cluster_member(new.name), joiner, None);
+    }
     Ok(())
 }
 

@@ -5,16 +5,19 @@ use super::groups;
 use crate::cluster::listing::{self, EVENT_HUB, OVN_CHASSIS};
 use base::id::MemberId;
 use base::{clock, limits};
+use lxd_member::access::Caller;
 use lxd_member::context::Context;
 use lxd_member::db::tables::groups::set_groups;
 use lxd_member::db::tables::members::{self, State};
 use lxd_member::db::{Tx, new_id};
 use lxd_member::error::{Error, Kind, Result};
+use lxd_resources::model::edit::Edit;
 use lxd_resources::model::member::require_clustered;
 use lxd_resources::model::policy;
 use serde::Deserialize;
 use shared_api::cluster::{Member, MemberPut, WITNESS};
 use shared_api::config::{self, Map, member};
+use shared_api::paths;
 
 /// LXD's error prefix for unknown groups.
 const NO_GROUP: &str =
@@ -35,53 +38,13 @@ pub struct MemberPatch {
     pub groups: Option<Vec<String>>,
 }
 
-/// Replaces the editable fields of a member. `unchanged` returns an error if the member differs from the client's
-/// version.
-pub async fn replace_member(
+/// Changes a member. `unchanged` fails if the client has seen another version.
+pub async fn update_member(
     ctx: &Context,
+    who: &Caller,
     name: &str,
     unchanged: impl Fn(&Member) -> Result<()> + Sync,
-    request: &MemberPut,
-) -> Result<()> {
-    change(ctx, name, &unchanged, &|_| request.clone()).await
-}
-
-/// Changes some fields of a member. `unchanged` returns an error if the member differs from the client's version.
-pub async fn patch_member(
-    ctx: &Context,
-    name: &str,
-    unchanged: impl Fn(&Member) -> Result<()> + Sync,
-    request: &MemberPatch,
-) -> Result<()> {
-    let patched = |now: &Member| {
-        let request = request.clone();
-        let mut config = now.config.clone();
-        config.extend(request.config);
-        MemberPut {
-            roles: request.roles.unwrap_or_else(|| now.roles.clone()),
-            failure_domain: request.failure_domain.unwrap_or_else(|| now.failure_domain.clone()),
-            description: request.description.unwrap_or_else(|| now.description.clone()),
-            config,
-            groups: request.groups.unwrap_or_else(|| now.groups.clone()),
-        }
-    };
-    change(ctx, name, &unchanged, &patched).await
-}
-
-/// Validates the name of a failure domain.
-pub(super) fn check_failure_domain(name: &str) -> Result<()> {
-    let is_blank = name.trim().is_empty();
-    if is_blank || name.len() > limits::NAME_BYTES_MAX || name.chars().any(char::is_control) {
-        return Err(Error::invalid("Invalid failure domain"));
-    }
-    Ok(())
-}
-
-async fn change(
-    ctx: &Context,
-    name: &str,
-    unchanged: &(dyn Fn(&Member) -> Result<()> + Sync),
-    change: &(dyn Fn(&Member) -> MemberPut + Sync),
+    edit: Edit<MemberPut, MemberPatch>,
 ) -> Result<()> {
     require_clustered(ctx)?;
     let status = ctx.db.status();
@@ -96,12 +59,35 @@ async fn change(
         let id = row.id;
         let shown = listing::show(row, &status, now);
         unchanged(&shown)?;
-        let mut wanted = change(&shown);
+        let mut wanted = edit.apply(shown.clone(), merge);
         wanted.config.retain(|_, value| !value.is_empty());
         check(&shown.roles, &wanted)?;
         store(tx, id, domain_id, &wanted)
     });
-    write.await
+    write.await?;
+
+    ctx.events.lifecycle("cluster-member-updated", paths::cluster_member(name), who, None);
+    Ok(())
+}
+
+/// Validates the name of a failure domain.
+pub(super) fn check_failure_domain(name: &str) -> Result<()> {
+    let is_blank = name.trim().is_empty();
+    if is_blank || name.len() > limits::NAME_BYTES_MAX || name.chars().any(char::is_control) {
+        return Err(Error::invalid("Invalid failure domain"));
+    }
+    Ok(())
+}
+
+fn merge(mut present: Member, patch: MemberPatch) -> MemberPut {
+    present.config.extend(patch.config);
+    MemberPut {
+        roles: patch.roles.unwrap_or(present.roles),
+        failure_domain: patch.failure_domain.unwrap_or(present.failure_domain),
+        description: patch.description.unwrap_or(present.description),
+        config: present.config,
+        groups: patch.groups.unwrap_or(present.groups),
+    }
 }
 
 /// Validates a change in the same order as LXD, so that the same error is reported.

@@ -1,16 +1,21 @@
 //! Cluster groups. Every member is always in at least one group.
 
 use base::id::MemberId;
+use lxd_member::access::Caller;
 use lxd_member::context::Context;
 use lxd_member::db::tables::groups;
 use lxd_member::db::tables::members::{self, State};
 use lxd_member::db::{Tx, new_id};
 use lxd_member::error::{Error, Result};
+use lxd_member::events::old_name;
+use lxd_resources::model::edit::Edit;
 use lxd_resources::model::links::{self, Change, Named, Referent};
 use lxd_resources::model::{member, policy};
 use serde::Deserialize;
+use serde_json::Map;
 use shared_api::cluster::{ClusterGroup, ClusterGroupPut, ClusterGroupsPost};
 use shared_api::name::GroupName;
+use shared_api::paths;
 
 /// The group that cannot be renamed or deleted.
 const DEFAULT: &str = "default";
@@ -37,7 +42,7 @@ pub async fn group(ctx: &Context, name: &str) -> Result<ClusterGroup> {
 }
 
 /// Creates a group.
-pub async fn create_group(ctx: &Context, request: &ClusterGroupsPost) -> Result<()> {
+pub async fn create_group(ctx: &Context, who: &Caller, request: &ClusterGroupsPost) -> Result<()> {
     require_clustered(ctx)?;
     let name: GroupName = request.name.parse().map_err(Error::invalid)?;
     let id = new_id();
@@ -47,37 +52,51 @@ pub async fn create_group(ctx: &Context, request: &ClusterGroupsPost) -> Result<
         let nodes = nodes(tx, &request.members)?;
         groups::set_members(tx, id, &nodes)
     });
-    write.await
+    write.await?;
+
+    ctx.events.lifecycle("cluster-group-created", paths::cluster_group(name), who, None);
+    Ok(())
 }
 
-/// Replaces a group and returns the result. `unchanged` returns an error if the group differs from the client's
-/// version.
-pub async fn replace_group(
+/// Changes a group. `unchanged` fails if the client has seen another version.
+pub async fn update_group(
     ctx: &Context,
+    who: &Caller,
     name: &str,
     unchanged: impl Fn(&ClusterGroup) -> Result<()> + Sync,
-    request: &ClusterGroupPut,
-) -> Result<ClusterGroup> {
-    change(ctx, name, &unchanged, &|_| request.clone()).await
-}
+    edit: Edit<ClusterGroupPut, GroupPatch>,
+) -> Result<()> {
+    require_clustered(ctx)?;
+    let write = ctx.db.write("change", |tx| {
+        let group = find(tx, name)?;
+        let id = group.id;
+        let shown = show(group);
+        unchanged(&shown)?;
+        let ClusterGroupPut { description, members } = edit.apply(shown, merge);
+        groups::set_description(tx, id, &description)?;
+        let nodes = nodes(tx, &members)?;
+        policy::regroup(tx, |tx| groups::set_members(tx, id, &nodes))?;
+        let ungrouped = groups::members_without_group(tx)?;
+        if !ungrouped.is_empty() {
+            let text = "Cluster members need to belong to at least one group";
+            let ungrouped = ungrouped.join(", ");
+            return Err(Error::invalid(format_args!("{text}: {ungrouped} would be in none")));
+        }
+        find(tx, name).map(show)
+    });
+    let group = write.await?;
 
-/// Changes some fields of a group and returns the result. `unchanged` returns an error if the group differs from the
-/// client's version.
-pub async fn patch_group(
-    ctx: &Context,
-    name: &str,
-    unchanged: impl Fn(&ClusterGroup) -> Result<()> + Sync,
-    request: &GroupPatch,
-) -> Result<ClusterGroup> {
-    let patched = |now: &ClusterGroup| ClusterGroupPut {
-        description: request.description.as_ref().unwrap_or(&now.description).clone(),
-        members: request.members.as_ref().unwrap_or(&now.members).clone(),
-    };
-    change(ctx, name, &unchanged, &patched).await
+    let context = Map::from_iter([
+        ("description".to_owned(), group.description.into()),
+        ("members".to_owned(), group.members.into()),
+    ]);
+    let source = paths::cluster_group(group.name);
+    ctx.events.lifecycle("cluster-group-updated", source, who, Some(context));
+    Ok(())
 }
 
 /// Renames a group.
-pub async fn rename_group(ctx: &Context, old: &str, new: &str) -> Result<()> {
+pub async fn rename_group(ctx: &Context, who: &Caller, old: &str, new: &str) -> Result<()> {
     require_clustered(ctx)?;
     if old == DEFAULT {
         return Err(Error::forbidden("The \"default\" group cannot be renamed"));
@@ -92,11 +111,15 @@ pub async fn rename_group(ctx: &Context, old: &str, new: &str) -> Result<()> {
         groups::rename(tx, group.id, new)?;
         links::apply(tx, Named::in_cluster(Referent::Group, old), Change::RenameTo(new))
     });
-    write.await
+    write.await?;
+
+    let source = paths::cluster_group(new);
+    ctx.events.lifecycle("cluster-group-renamed", source, who, Some(old_name(old)));
+    Ok(())
 }
 
 /// Deletes an empty group.
-pub async fn delete_group(ctx: &Context, name: &str) -> Result<()> {
+pub async fn delete_group(ctx: &Context, who: &Caller, name: &str) -> Result<()> {
     require_clustered(ctx)?;
     if name == DEFAULT {
         return Err(Error::forbidden("The 'default' cluster group cannot be deleted"));
@@ -106,7 +129,10 @@ pub async fn delete_group(ctx: &Context, name: &str) -> Result<()> {
         groups::delete(tx, group.id)?;
         links::apply(tx, Named::in_cluster(Referent::Group, name), Change::Delete)
     });
-    write.await
+    write.await?;
+
+    ctx.events.lifecycle("cluster-group-deleted", paths::cluster_group(name), who, None);
+    Ok(())
 }
 
 /// Returns the ids of groups, without duplicates.
@@ -125,31 +151,11 @@ pub(super) fn ids(tx: &mut Tx<'_>, names: &[String]) -> Result<Vec<i64>> {
     Ok(ids)
 }
 
-async fn change(
-    ctx: &Context,
-    name: &str,
-    unchanged: &(dyn Fn(&ClusterGroup) -> Result<()> + Sync),
-    change: &(dyn Fn(&ClusterGroup) -> ClusterGroupPut + Sync),
-) -> Result<ClusterGroup> {
-    require_clustered(ctx)?;
-    let write = ctx.db.write("change", |tx| {
-        let group = find(tx, name)?;
-        let id = group.id;
-        let shown = show(group);
-        unchanged(&shown)?;
-        let ClusterGroupPut { description, members } = change(&shown);
-        groups::set_description(tx, id, &description)?;
-        let nodes = nodes(tx, &members)?;
-        policy::regroup(tx, |tx| groups::set_members(tx, id, &nodes))?;
-        let ungrouped = groups::members_without_group(tx)?;
-        if !ungrouped.is_empty() {
-            let text = "Cluster members need to belong to at least one group";
-            let ungrouped = ungrouped.join(", ");
-            return Err(Error::invalid(format_args!("{text}: {ungrouped} would be in none")));
-        }
-        find(tx, name).map(show)
-    });
-    write.await
+fn merge(present: ClusterGroup, patch: GroupPatch) -> ClusterGroupPut {
+    ClusterGroupPut {
+        description: patch.description.unwrap_or(present.description),
+        members: patch.members.unwrap_or(present.members),
+    }
 }
 
 /// Returns the node ids of the members with these names.

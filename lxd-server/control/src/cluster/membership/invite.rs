@@ -42,7 +42,7 @@ pub enum Credential {
 }
 
 /// Creates a token that admits one member with this name. It replaces any earlier token for the name.
-pub async fn invite(ctx: &Context, request: &MembersPost) -> Result<Operation> {
+pub async fn invite(ctx: &Context, who: &Caller, request: &MembersPost) -> Result<Operation> {
     member::require_clustered(ctx)?;
     let name: MemberName = request.server_name.parse().map_err(Error::invalid)?;
     let config = token_config(request)?;
@@ -96,6 +96,7 @@ pub async fn invite(ctx: &Context, request: &MembersPost) -> Result<Operation> {
 
     let operation = operation(ctx, token);
     token_view::publish(ctx, &operation);
+    ctx.events.lifecycle("cluster-token-created", paths::cluster_member(name), who, None);
     Ok(operation)
 }
 

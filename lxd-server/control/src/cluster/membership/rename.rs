@@ -1,14 +1,17 @@
 //! Renaming of members.
 
+use lxd_member::access::Caller;
 use lxd_member::context::Context;
 use lxd_member::db::tables::{certificates, members};
 use lxd_member::error::{Error, Result};
+use lxd_member::events::old_name;
 use lxd_resources::model::links::{self, Change, Named, Referent};
 use lxd_resources::model::member;
 use shared_api::name::MemberName;
+use shared_api::paths;
 
-/// Renames this member, to which the request was forwarded.
-pub async fn rename_member(ctx: &Context, new: &str) -> Result<()> {
+/// Renames this member, to which the request for the name `old` was forwarded.
+pub async fn rename_member(ctx: &Context, who: &Caller, old: &str, new: &str) -> Result<()> {
     let new: MemberName = new.parse().map_err(Error::invalid)?;
     let new = new.as_str();
     let own = member::own(ctx).await?;
@@ -23,5 +26,8 @@ pub async fn rename_member(ctx: &Context, new: &str) -> Result<()> {
     });
     renamed.await?;
     ctx.events.set_location(own.id, new);
+
+    let source = paths::cluster_member(new);
+    ctx.events.lifecycle("cluster-member-renamed", source, who, Some(old_name(old)));
     Ok(())
 }
