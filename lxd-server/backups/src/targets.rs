@@ -29,51 +29,19 @@ pub async fn get(ctx: &Context, who: &Caller, name: &str) -> Result<backups::Tar
 }
 
 /// Opens a repository or creates it, and stores the target.
-pub async fn create(ctx: &Context, request: TargetsPost) -> Result<()> {
-    if let Some(ended) = ctx.db.finished_result() {
-        return ended;
-    }
+pub async fn create(ctx: &Context, who: &Caller, request: TargetsPost) -> Result<()> {
+    let source = path(&request.name);
+    open_and_store(ctx, request).await?;
 
-    let TargetsPost { name, url, settings: TargetPut { description, config, secrets } } = request;
-    schema::require_done(&ctx.db)?;
-    target::validate_name(&name).map_err(Error::invalid)?;
-    restic::check_url(&url).map_err(Error::invalid)?;
-    if secrets.password.is_empty() {
-        return Err(Error::invalid("The repository needs a password"));
-    }
-
-    let new = Target {
-        id: TargetId::random(),
-        name,
-        description,
-        url,
-        repository: String::new(),
-        config: checked(config)?,
-        secrets,
-    };
-    ctx.db.read(|tx| require_new(tx, &new)).await?;
-
-    let access = Access::of(ctx, new);
-    let opened = match access.repository.open().await {
-        Err(restic::Error::Missing) => access.repository.create().await,
-        opened => opened,
-    };
-    let repository = opened.map_err(|error| access.error(&error))?;
-
-    // The check is repeated, because the id of the repository is only known now. After a crash before this write, the
-    // next request opens the repository that this one has created.
-    let new = &Target { repository, ..access.target };
-    let written = ctx.db.finish_request(Ok(()), |tx| {
-        require_new(tx, new)?;
-        table::store(tx, new)
-    });
-    written.await
+    ctx.events.lifecycle("backup-target-created", source, who, None);
+    Ok(())
 }
 
 /// Replaces the settings of a target. New secrets have to open its repository. `unchanged` fails if the client has seen
 /// another version.
 pub async fn replace(
     ctx: &Context,
+    who: &Caller,
     name: &str,
     unchanged: impl Fn(&backups::Target) -> Result<()> + Sync,
     TargetPut { description, config, secrets }: TargetPut,
@@ -99,11 +67,14 @@ pub async fn replace(
         unchanged(&show(tx, &Caller::Daemon, row.clone())?)?;
         table::store(tx, &changed(row))
     });
-    write.await
+    write.await?;
+
+    ctx.events.lifecycle("backup-target-updated", path(name), who, None);
+    Ok(())
 }
 
 /// Deletes an unused target. Its repository stays.
-pub async fn delete(ctx: &Context, name: &str) -> Result<()> {
+pub async fn delete(ctx: &Context, who: &Caller, name: &str) -> Result<()> {
     let write = ctx.db.write("delete", |tx| {
         let row = find(tx, name)?;
         match protect::users(tx, TARGET, name)?.first() {
@@ -111,7 +82,15 @@ pub async fn delete(ctx: &Context, name: &str) -> Result<()> {
             None => table::delete(tx, row.id),
         }
     });
-    write.await
+    write.await?;
+
+    ctx.events.lifecycle("backup-target-deleted", path(name), who, None);
+    Ok(())
+}
+
+/// Returns the path of a target in the API.
+pub fn path(name: &str) -> String {
+    paths::of_target(paths::BACKUP_TARGET, name)
 }
 
 /// Opens the repository of a target from every member.
@@ -152,6 +131,47 @@ pub(super) fn retarget(
     let named = config.get_mut(TARGET).filter(|named| !known.contains(named))?;
     let old = std::mem::replace(named, source.to_owned());
     Some(format!("Backup target \"{source}\" replaces the missing \"{old}\" in {object}"))
+}
+
+async fn open_and_store(ctx: &Context, request: TargetsPost) -> Result<()> {
+    if let Some(ended) = ctx.db.finished_result() {
+        return ended;
+    }
+
+    let TargetsPost { name, url, settings: TargetPut { description, config, secrets } } = request;
+    schema::require_done(&ctx.db)?;
+    target::validate_name(&name).map_err(Error::invalid)?;
+    restic::check_url(&url).map_err(Error::invalid)?;
+    if secrets.password.is_empty() {
+        return Err(Error::invalid("The repository needs a password"));
+    }
+
+    let new = Target {
+        id: TargetId::random(),
+        name,
+        description,
+        url,
+        repository: String::new(),
+        config: checked(config)?,
+        secrets,
+    };
+    ctx.db.read(|tx| require_new(tx, &new)).await?;
+
+    let access = Access::of(ctx, new);
+    let opened = match access.repository.open().await {
+        Err(restic::Error::Missing) => access.repository.create().await,
+        opened => opened,
+    };
+    let repository = opened.map_err(|error| access.error(&error))?;
+
+    // The check is repeated, because the id of the repository is only known now. After a crash before this write, the
+    // next request opens the repository that this one has created.
+    let new = &Target { repository, ..access.target };
+    let written = ctx.db.finish_request(Ok(()), |tx| {
+        require_new(tx, new)?;
+        table::store(tx, new)
+    });
+    written.await
 }
 
 /// Returns an error unless the repository opens and is the one with which the target was created.

@@ -16,6 +16,7 @@ use host::instance;
 use host::path::Directory;
 use jiff::ToSpan;
 use lxd_control::{cluster, domain_certificate};
+use lxd_member::access::Caller;
 use lxd_member::context::Context;
 use lxd_member::db::tables::images;
 use lxd_member::db::tables::members::{self, State};
@@ -73,7 +74,7 @@ pub async fn get(ctx: &Context, uuid: &str) -> Result<Warning> {
 }
 
 /// Sets the status of a warning to `new` or `acknowledged`.
-pub async fn set_status(ctx: &Context, uuid: &str, status: &str) -> Result<()> {
+pub async fn set_status(ctx: &Context, who: &Caller, uuid: &str, status: &str) -> Result<()> {
     let status = match status {
         "new" => Status::New,
         "acknowledged" => Status::Acknowledged,
@@ -84,13 +85,24 @@ pub async fn set_status(ctx: &Context, uuid: &str, status: &str) -> Result<()> {
         _ => return Err(Error::invalid(format_args!("Invalid warning type \"{status}\""))),
     };
     let exists = ctx.db.write("status", |tx| warnings::set_status(tx, uuid, status)).await?;
-    if exists { Ok(()) } else { Err(missing()) }
+    if !exists {
+        return Err(missing());
+    }
+
+    let action = if status == Status::New { "warning-reset" } else { "warning-acknowledged" };
+    ctx.events.lifecycle(action, paths::warning(uuid), who, None);
+    Ok(())
 }
 
 /// Deletes a warning. It appears again if its condition changes.
-pub async fn delete(ctx: &Context, uuid: &str) -> Result<()> {
+pub async fn delete(ctx: &Context, who: &Caller, uuid: &str) -> Result<()> {
     let existed = ctx.db.write("delete", |tx| warnings::delete(tx, uuid)).await?;
-    if existed { Ok(()) } else { Err(missing()) }
+    if !existed {
+        return Err(missing());
+    }
+
+    ctx.events.lifecycle("warning-deleted", paths::warning(uuid), who, None);
+    Ok(())
 }
 
 /// Returns whether warnings of a type concern the whole cluster, and not the member that records them.

@@ -81,7 +81,7 @@ fn complete(subject: &mut Subject, query: &Query) {
 
 async fn list(who: Caller, State(ctx): State<Context>, query: Query) -> Result<Response> {
     let all = targets::list(&ctx, &who).await?;
-    Ok(listing(&query, all, |target| url(&target.name)))
+    Ok(listing(&query, all, |target| targets::path(&target.name)))
 }
 
 async fn add(
@@ -89,9 +89,8 @@ async fn add(
     State(ctx): State<Context>,
     Body(request): Body<TargetsPost>,
 ) -> Result<Created> {
-    let location = url(&request.name);
-    targets::create(&ctx, request).await?;
-    ctx.events.lifecycle("backup-target-created", &location, &who, None);
+    let location = targets::path(&request.name);
+    targets::create(&ctx, &who, request).await?;
     Ok(Created { location })
 }
 
@@ -112,8 +111,7 @@ async fn replace(
     condition: IfMatch,
     Body(request): Body<TargetPut>,
 ) -> Result<Empty> {
-    targets::replace(&ctx, &name, |target| condition.check(&tag(target)), request).await?;
-    ctx.events.lifecycle("backup-target-updated", url(&name), &who, None);
+    targets::replace(&ctx, &who, &name, |target| condition.check(&tag(target)), request).await?;
     Ok(Empty)
 }
 
@@ -122,8 +120,7 @@ async fn remove(
     State(ctx): State<Context>,
     Path(name): Path<String>,
 ) -> Result<Empty> {
-    targets::delete(&ctx, &name).await?;
-    ctx.events.lifecycle("backup-target-deleted", url(&name), &who, None);
+    targets::delete(&ctx, &who, &name).await?;
     Ok(Empty)
 }
 
@@ -257,10 +254,6 @@ async fn download(
         ("x-lxd-prefix", paths::escape(file.path.trim_start_matches('/'))),
     ];
     Ok((headers, revocation::limit(&ctx, &permit, Data::from_stream(data))).into_response())
-}
-
-fn url(name: &str) -> String {
-    paths::of_target(paths::BACKUP_TARGET, name)
 }
 
 fn tag(Target { name, description, config, .. }: &Target) -> ETag {

@@ -31,7 +31,7 @@ pub(super) fn routes() -> Router {
 
 async fn list(State(ctx): State<Context>, query: Query) -> Result<Response> {
     let all = targets::list(&ctx).await?;
-    Ok(listing(&query, all, |target| url(&target.name)))
+    Ok(listing(&query, all, |target| targets::path(&target.name)))
 }
 
 async fn create(
@@ -39,9 +39,8 @@ async fn create(
     State(ctx): State<Context>,
     Body(request): Body<TargetsPost>,
 ) -> Result<Created> {
-    let location = url(&request.name);
-    targets::create(&ctx, request).await?;
-    ctx.events.lifecycle("notification-target-created", &location, &who, None);
+    let location = targets::path(&request.name);
+    targets::create(&ctx, &who, request).await?;
     Ok(Created { location })
 }
 
@@ -58,8 +57,7 @@ async fn replace(
     condition: IfMatch,
     Body(request): Body<TargetPut>,
 ) -> Result<Empty> {
-    targets::replace(&ctx, &name, |target| condition.check(&tag(target)), request).await?;
-    ctx.events.lifecycle("notification-target-updated", url(&name), &who, None);
+    targets::replace(&ctx, &who, &name, |target| condition.check(&tag(target)), request).await?;
     Ok(Empty)
 }
 
@@ -68,17 +66,12 @@ async fn delete(
     State(ctx): State<Context>,
     Path(name): Path<String>,
 ) -> Result<Empty> {
-    targets::delete(&ctx, &name).await?;
-    ctx.events.lifecycle("notification-target-deleted", url(&name), &who, None);
+    targets::delete(&ctx, &who, &name).await?;
     Ok(Empty)
 }
 
 async fn test(State(ctx): State<Context>, Path(name): Path<String>) -> Result<Empty> {
     targets::test(&ctx, &name).await.map(|()| Empty)
-}
-
-fn url(name: &str) -> String {
-    paths::of_target(paths::NOTIFICATION_TARGET, name)
 }
 
 fn tag(Target { name, description, config, .. }: &Target) -> ETag {

@@ -35,8 +35,7 @@ async fn create(
     Body(request): Body<PoliciesPost>,
 ) -> Result<Created> {
     let location = paths::protection_policy(&request.name);
-    policies::create(&ctx.db, request).await?;
-    ctx.events.lifecycle("protection-policy-created", &location, &who, None);
+    policies::create(&ctx, &who, request).await?;
     Ok(Created { location })
 }
 
@@ -57,8 +56,7 @@ async fn replace(
     condition: IfMatch,
     Body(request): Body<PolicyPut>,
 ) -> Result<Empty> {
-    policies::replace(&ctx.db, &name, |policy| condition.check(&tag(policy)), request).await?;
-    ctx.events.lifecycle("protection-policy-updated", paths::protection_policy(&name), &who, None);
+    policies::replace(&ctx, &who, &name, |policy| condition.check(&tag(policy)), request).await?;
     Ok(Empty)
 }
 
@@ -67,8 +65,7 @@ async fn delete(
     State(ctx): State<Context>,
     Path(name): Path<String>,
 ) -> Result<Empty> {
-    policies::delete(&ctx.db, &name).await?;
-    ctx.events.lifecycle("protection-policy-deleted", paths::protection_policy(&name), &who, None);
+    policies::delete(&ctx, &who, &name).await?;
     Ok(Empty)
 }
 

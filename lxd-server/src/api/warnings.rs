@@ -41,9 +41,7 @@ async fn update(
     Path(uuid): Path<String>,
     Body(request): Body<WarningPut>,
 ) -> Result<Empty> {
-    warnings::set_status(&ctx, &uuid, &request.status).await?;
-    let action = if request.status == "new" { "warning-reset" } else { "warning-acknowledged" };
-    ctx.events.lifecycle(action, paths::warning(&uuid), &caller, None);
+    warnings::set_status(&ctx, &caller, &uuid, &request.status).await?;
     Ok(Empty)
 }
 
@@ -52,7 +50,6 @@ async fn delete(
     State(ctx): State<Context>,
     Path(uuid): Path<String>,
 ) -> Result<Empty> {
-    warnings::delete(&ctx, &uuid).await?;
-    ctx.events.lifecycle("warning-deleted", paths::warning(&uuid), &caller, None);
+    warnings::delete(&ctx, &caller, &uuid).await?;
     Ok(Empty)
 }

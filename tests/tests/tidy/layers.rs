@@ -104,6 +104,18 @@ const CALLS: &[(&str, &[&str], &str)] = &[
         "instances go through the Runtime",
     ),
     ("Liblxc", &["host/src/instance/", "src/daemon.rs"], "instances go through the Runtime"),
+    (
+        ".lifecycle",
+        &[
+            "member/src/events.rs",
+            "/resources/src/",
+            "/workloads/src/",
+            "/control/src/",
+            "/backups/src/",
+            "/reports/src/",
+        ],
+        "use cases publish the lifecycle events",
+    ),
     ("SystemTime::now(", &["clock.rs"], "the clock is read in clock.rs"),
     ("Timestamp::now(", &["clock.rs"], "the clock is read in clock.rs"),
     ("Zoned::now(", &["clock.rs"], "the clock is read in clock.rs"),
@@ -198,6 +210,8 @@ fn forbidden_imports_and_calls_are_rejected() {
     check(crates, "lxc-cli/src/lib.rs", "use lxd_server::daemon;\n", 1);
     check(crates, "shared-api/src/size.rs", "use std::{fmt, fs::File};\n", 1);
     check(calls, "lxd-server/host/src/network/bridge.rs", "    Command::new(\"ip\")\n", 1);
+    check(calls, "lxd-server/src/api/x.rs", "    ctx.events.lifecycle_in(\n", 1);
+    check(calls, "lxd-server/control/src/x.rs", "    ctx.events.lifecycle(\n", 0);
     check(calls, "lxd-server/host/src/programs.rs", "    Command::new(\"ip\")\n", 0);
     check(crates, "lxd-server/workloads/src/x.rs", "use containers::Container;\n", 1);
     check(calls, "lxd-server/workloads/src/x.rs", "    Liblxc::new(&ctx.dir)\n", 1);

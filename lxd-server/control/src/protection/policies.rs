@@ -1,5 +1,7 @@
 //! Protection policies. Nothing has to apply a change, because the tasks for snapshots, replicas and backups read it.
 
+use lxd_member::access::Caller;
+use lxd_member::context::Context;
 use lxd_member::db::tables::policies;
 use lxd_member::db::{Database, Tx, new_id};
 use lxd_member::error::{Error, Result};
@@ -8,6 +10,7 @@ use lxd_resources::model::users::check_unused;
 use shared_api::config::protect::{POLICY, validate_policy};
 use shared_api::config::{Map, usable};
 use shared_api::name::PolicyName;
+use shared_api::paths;
 use shared_api::protection::{PoliciesPost, Policy, PolicyPut};
 
 /// Returns all policies, sorted by name.
@@ -29,48 +32,59 @@ pub async fn get(db: &Database, name: &str) -> Result<Policy> {
 }
 
 /// Creates a policy.
-pub async fn create(db: &Database, request: PoliciesPost) -> Result<()> {
+pub async fn create(ctx: &Context, who: &Caller, request: PoliciesPost) -> Result<()> {
     let PoliciesPost { name, description, config } = request;
     let _: PolicyName = name.parse().map_err(Error::invalid)?;
 
     let id = new_id();
     let new = Policy { name, description, config, used_by: Vec::new() };
-    db.write("create", |tx| {
+    let write = ctx.db.write("create", |tx| {
         if policies::by_name(tx, &new.name)?.is_some() {
             let text = format_args!("Protection policy \"{}\" already exists", new.name);
             return Err(Error::conflict(text));
         }
         store(tx, id, &Map::new(), new.clone())
-    })
-    .await
+    });
+    write.await?;
+
+    let source = paths::protection_policy(new.name);
+    ctx.events.lifecycle("protection-policy-created", source, who, None);
+    Ok(())
 }
 
 /// Replaces a policy. `unchanged` returns an error if the policy differs from the client's version.
 pub async fn replace(
-    db: &Database,
+    ctx: &Context,
+    who: &Caller,
     name: &str,
     unchanged: impl Fn(&Policy) -> Result<()> + Sync,
     request: PolicyPut,
 ) -> Result<()> {
     let id = new_id();
-    db.write("change", |tx| {
+    let write = ctx.db.write("change", |tx| {
         let old = find(tx, name)?;
         unchanged(&old)?;
 
         let PolicyPut { description, config } = request.clone();
         store(tx, id, &old.config, Policy { description, config, ..old.clone() })
-    })
-    .await
+    });
+    write.await?;
+
+    ctx.events.lifecycle("protection-policy-updated", paths::protection_policy(name), who, None);
+    Ok(())
 }
 
 /// Deletes a policy that nothing uses.
-pub async fn delete(db: &Database, name: &str) -> Result<()> {
-    db.write("delete", |tx| {
+pub async fn delete(ctx: &Context, who: &Caller, name: &str) -> Result<()> {
+    let write = ctx.db.write("delete", |tx| {
         find(tx, name)?;
         check_unused("Protection policy", name, &protect::users_by_value(tx, POLICY)?)?;
         policies::delete(tx, name)
-    })
-    .await
+    });
+    write.await?;
+
+    ctx.events.lifecycle("protection-policy-deleted", paths::protection_policy(name), who, None);
+    Ok(())
 }
 
 /// Checks and stores a policy whose keys were `former`.

@@ -3,6 +3,7 @@
 use super::sending::{self, receiver};
 use base::clock;
 use base::id::NotificationTargetId;
+use lxd_member::access::Caller;
 use lxd_member::context::Context;
 use lxd_member::db::Tx;
 use lxd_member::db::tables::notification_targets::{self as table, Outcome, Target};
@@ -12,6 +13,7 @@ use lxd_resources::model::member;
 use shared_api::config::notification::{self, Filter, PROJECTS, SECRETS};
 use shared_api::config::{Map, target};
 use shared_api::notifications::{self as api, Alert, HIDDEN, Status, TargetPut, TargetsPost};
+use shared_api::paths;
 
 /// Returns all targets, sorted by name.
 pub async fn list(ctx: &Context) -> Result<Vec<api::Target>> {
@@ -24,7 +26,7 @@ pub async fn get(ctx: &Context, name: &str) -> Result<api::Target> {
 }
 
 /// Creates a target. Its first message has the alerts that are already open.
-pub async fn create(ctx: &Context, request: TargetsPost) -> Result<()> {
+pub async fn create(ctx: &Context, who: &Caller, request: TargetsPost) -> Result<()> {
     let TargetsPost { name, kind, description, config } = request;
     target::validate_name_of("notification target", &name).map_err(Error::invalid)?;
     let blank = Target {
@@ -43,12 +45,16 @@ pub async fn create(ctx: &Context, request: TargetsPost) -> Result<()> {
         Some(_) => Err(Error::conflict("The notification target already exists")),
         None => store(tx, &new),
     });
-    written.await
+    written.await?;
+
+    ctx.events.lifecycle("notification-target-created", path(&new.name), who, None);
+    Ok(())
 }
 
 /// Replaces the settings of a target. `unchanged` fails if the client has seen another version.
 pub async fn replace(
     ctx: &Context,
+    who: &Caller,
     name: &str,
     unchanged: impl Fn(&api::Target) -> Result<()> + Sync,
     request: TargetPut,
@@ -62,12 +68,25 @@ pub async fn replace(
         unchanged(&show(tx, &old)?)?;
         store(tx, &changed(&old, request.clone())?)
     });
-    written.await
+    written.await?;
+
+    ctx.events.lifecycle("notification-target-updated", path(name), who, None);
+    Ok(())
 }
 
 /// Deletes a target with its undelivered messages.
-pub async fn delete(ctx: &Context, name: &str) -> Result<()> {
-    ctx.db.write("delete", |tx| find(tx, name).and_then(|row| table::delete(tx, row.id))).await
+pub async fn delete(ctx: &Context, who: &Caller, name: &str) -> Result<()> {
+    let write =
+        ctx.db.write("delete", |tx| find(tx, name).and_then(|row| table::delete(tx, row.id)));
+    write.await?;
+
+    ctx.events.lifecycle("notification-target-deleted", path(name), who, None);
+    Ok(())
+}
+
+/// Returns the path of a target in the API.
+pub fn path(name: &str) -> String {
+    paths::of_target(paths::NOTIFICATION_TARGET, name)
 }
 
 /// Sends a message from this member at once, regardless of the filters and the queue.
