@@ -13,7 +13,7 @@ use shared_api::volumes::{Volume, VolumePost, VolumePut, VolumeState, VolumesPos
 
 use crate::http::authorization::copy_out;
 use crate::http::etag::{ETag, IfMatch};
-use crate::http::extract::{Body, Path, Query};
+use crate::http::extract::{Body, EditBody, Path, Query};
 use crate::http::filter;
 use crate::http::owner::Owner;
 use crate::http::respond::{Accepted, Created, Empty, Sync, Tagged, listing};
@@ -25,7 +25,7 @@ use lxd_workloads::volumes::{self, Patch, Subject, VolumeCopy};
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {
-    let change = put(replace).patch(patch);
+    let change = put(update).patch(update);
     let rename = post(rename).needs(Action::Edit).or(Action::ManageBackups);
     let internal = Router::new(Scope::Server)
         .route(paths::INTERNAL_VOLUMES, post(receive).needs(Action::Coordinate));
@@ -159,24 +159,15 @@ fn seen_by(who: &Caller, mut volume: Volume) -> Volume {
     volume
 }
 
-async fn replace(
+async fn update(
     target: VolumeRequest,
     State(ctx): State<Context>,
     condition: IfMatch,
-    Body(request): Body<VolumePut>,
+    EditBody(edit): EditBody<VolumePut, Patch>,
 ) -> Result<Empty> {
     let unchanged = |present: &Volume| condition.check(&tag(present));
-    volumes::replace(&ctx, target.subject(), unchanged, request).await.map(|()| Empty)
-}
-
-async fn patch(
-    target: VolumeRequest,
-    State(ctx): State<Context>,
-    condition: IfMatch,
-    Body(request): Body<Patch>,
-) -> Result<Empty> {
-    let unchanged = |present: &Volume| condition.check(&tag(present));
-    volumes::patch(&ctx, target.subject(), unchanged, request).await.map(|()| Empty)
+    volumes::update(&ctx, target.subject(), unchanged, edit).await?;
+    Ok(Empty)
 }
 
 /// Renames a volume, or moves it to another member, pool or project.

@@ -7,7 +7,7 @@ use shared_api::images::ImageMetadata;
 use shared_api::paths;
 
 use crate::http::etag::{ETag, IfMatch};
-use crate::http::extract::{self, Body, Path, Query};
+use crate::http::extract::{self, EditBody, Path, Query};
 use crate::http::owner::Owner;
 use crate::http::respond::{Empty, Sync, Tagged};
 use crate::http::routing::{Router, Scope, get, post, put};
@@ -23,7 +23,7 @@ pub(super) fn routes() -> Router {
         .hosted()
         .at(Owner::Instance)
         .route(paths::INSTANCE_METADATA, get(show).needs(Action::View))
-        .route(paths::INSTANCE_METADATA, put(replace).patch(patch).needs(Action::Edit))
+        .route(paths::INSTANCE_METADATA, put(update).patch(update).needs(Action::Edit))
         .route(paths::INSTANCE_METADATA_TEMPLATES, get(read_template).needs(Action::ViewSecrets))
         .route(paths::INSTANCE_METADATA_TEMPLATES, change_template.needs(Action::Edit))
 }
@@ -39,29 +39,16 @@ async fn show(
     Ok(Tagged(found, tag))
 }
 
-async fn replace(
+async fn update(
     who: Caller,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     query: Query,
     condition: IfMatch,
-    Body(new): Body<ImageMetadata>,
+    EditBody(edit): EditBody<ImageMetadata, MetadataPatch>,
 ) -> Result<Empty> {
     let unchanged = |present: &ImageMetadata| condition.check(&ETag::of(present));
-    instances::replace_metadata(&ctx, &who, query.project(), name.as_str(), unchanged, new).await?;
-    Ok(Empty)
-}
-
-async fn patch(
-    who: Caller,
-    State(ctx): State<Context>,
-    Path(name): Path<String>,
-    query: Query,
-    condition: IfMatch,
-    Body(patch): Body<MetadataPatch>,
-) -> Result<Empty> {
-    let unchanged = |present: &ImageMetadata| condition.check(&ETag::of(present));
-    instances::patch_metadata(&ctx, &who, query.project(), name.as_str(), unchanged, patch).await?;
+    instances::update_metadata(&ctx, &who, query.project(), &name, unchanged, edit).await?;
     Ok(Empty)
 }
 

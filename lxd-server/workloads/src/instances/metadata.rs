@@ -7,6 +7,7 @@ use lxd_member::access::Caller;
 use lxd_member::context::Context;
 use lxd_member::error::{Error, ErrorContext, Result};
 use lxd_member::operations::Metadata;
+use lxd_resources::model::edit::Edit;
 use lxd_resources::model::expand;
 use lxd_resources::model::names::instance_url;
 use serde::Deserialize;
@@ -50,45 +51,14 @@ pub async fn get_metadata(
     Ok(found)
 }
 
-/// Replaces the metadata of an instance of this member. `unchanged` fails if the client has seen another version.
-pub async fn replace_metadata(
+/// Changes the metadata of an instance of this member. `unchanged` fails if the client has seen another version.
+pub async fn update_metadata(
     ctx: &Context,
     who: &Caller,
     project: &str,
     name: &str,
     unchanged: impl Fn(&ImageMetadata) -> Result<()>,
-    new: ImageMetadata,
-) -> Result<()> {
-    change(ctx, who, project, name, unchanged, |_| new).await
-}
-
-/// Changes a part of the metadata of an instance of this member.
-pub async fn patch_metadata(
-    ctx: &Context,
-    who: &Caller,
-    project: &str,
-    name: &str,
-    unchanged: impl Fn(&ImageMetadata) -> Result<()>,
-    patch: MetadataPatch,
-) -> Result<()> {
-    change(ctx, who, project, name, unchanged, |mut new| {
-        new.architecture = patch.architecture.unwrap_or(new.architecture);
-        new.creation_date = patch.creation_date.unwrap_or(new.creation_date);
-        new.expiry_date = patch.expiry_date.unwrap_or(new.expiry_date);
-        new.properties.extend(patch.properties);
-        new.templates.extend(patch.templates);
-        new
-    })
-    .await
-}
-
-async fn change(
-    ctx: &Context,
-    who: &Caller,
-    project: &str,
-    name: &str,
-    unchanged: impl Fn(&ImageMetadata) -> Result<()>,
-    change: impl FnOnce(ImageMetadata) -> ImageMetadata,
+    edit: Edit<ImageMetadata, MetadataPatch>,
 ) -> Result<()> {
     let subject = Subject::find(ctx, who, project, name).await?;
 
@@ -97,10 +67,19 @@ async fn change(
 
     let present = metadata::read(&subject.volume).context("read the metadata of the instance")?;
     unchanged(&present)?;
-    let written = metadata::write(&subject.volume, &change(present)).await;
+    let written = metadata::write(&subject.volume, &edit.apply(present, merge)).await;
     written.context("write the metadata of the instance")?;
     subject.publish("instance-metadata-updated", None);
     Ok(())
+}
+
+fn merge(mut new: ImageMetadata, patch: MetadataPatch) -> ImageMetadata {
+    new.architecture = patch.architecture.unwrap_or(new.architecture);
+    new.creation_date = patch.creation_date.unwrap_or(new.creation_date);
+    new.expiry_date = patch.expiry_date.unwrap_or(new.expiry_date);
+    new.properties.extend(patch.properties);
+    new.templates.extend(patch.templates);
+    new
 }
 
 /// Returns the names of the templates of an instance of this member.

@@ -74,8 +74,8 @@ pub use identities::follow_profile;
 pub use list::{HostState, get, here, list, writable};
 pub use logs::{delete_log, list_logs, read_log};
 pub use metadata::{
-    MetadataPatch, delete_template, get_metadata, list_templates, patch_metadata, read_template,
-    replace_metadata, write_template,
+    MetadataPatch, delete_template, get_metadata, list_templates, read_template, update_metadata,
+    write_template,
 };
 pub use migration::{receive_migration, send_instance, send_snapshot};
 pub use needs::needs;

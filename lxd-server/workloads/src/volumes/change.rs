@@ -15,6 +15,7 @@ use lxd_member::db::tables::volumes::{self as table, Kind, Volume};
 use lxd_member::error::{Error, Result};
 use lxd_member::events::old_name;
 use lxd_member::operations::Metadata;
+use lxd_resources::model::edit::Edit;
 use lxd_resources::model::links;
 use lxd_resources::model::locks::{name_lock, volume_lock};
 use lxd_resources::model::names::located;
@@ -35,46 +36,19 @@ pub struct Patch {
     restore: String,
 }
 
-/// Replaces the writable part of a volume of this member, or restores one of its snapshots. `unchanged` fails if the client
-/// has seen another version.
-pub async fn replace(
+/// Changes a volume of this member, or restores one of its snapshots. `unchanged` fails if the client has seen another
+/// version.
+pub async fn update(
     ctx: &Context,
     subject: Subject<'_>,
     unchanged: impl Fn(&volumes::Volume) -> Result<()> + Sync,
-    request: VolumePut,
+    edit: Edit<VolumePut, Patch>,
 ) -> Result<()> {
-    if !request.restore.is_empty() {
-        return snapshots::restore(ctx, subject, &request.restore).await;
+    let (Edit::Replace(VolumePut { restore, .. }) | Edit::Patch(Patch { restore, .. })) = &edit;
+    if !restore.is_empty() {
+        return snapshots::restore(ctx, subject, restore).await;
     }
-    let VolumePut { config, description, .. } = request;
-    change(ctx, subject, &unchanged, |_| (config, description)).await
-}
 
-/// Changes a part of a volume of this member, or restores one of its snapshots. `unchanged` fails if the client has seen
-/// another version.
-pub async fn patch(
-    ctx: &Context,
-    subject: Subject<'_>,
-    unchanged: impl Fn(&volumes::Volume) -> Result<()> + Sync,
-    request: Patch,
-) -> Result<()> {
-    if !request.restore.is_empty() {
-        return snapshots::restore(ctx, subject, &request.restore).await;
-    }
-    change(ctx, subject, &unchanged, |present| {
-        let mut config = present.config.clone();
-        config.extend(request.config);
-        (config, request.description.unwrap_or_else(|| present.description.clone()))
-    })
-    .await
-}
-
-async fn change(
-    ctx: &Context,
-    subject: Subject<'_>,
-    unchanged: &(dyn Fn(&volumes::Volume) -> Result<()> + Sync),
-    change: impl FnOnce(&Volume) -> (Map, String),
-) -> Result<()> {
     if let Some(ended) = ctx.db.finished_result() {
         return ended;
     }
@@ -83,7 +57,7 @@ async fn change(
     let changed = ctx.jobs.run(ctx, "Changing storage volume", [volume_lock(id)], async |job| {
         let present = super::load(ctx, id).await?;
         unchanged(&show(present.clone(), Vec::new()))?;
-        let (mut config, description) = change(&present);
+        let VolumePut { mut config, description, .. } = edit.apply(present.clone(), merge);
         config.retain(|_, value| !value.is_empty());
         let new = Volume { config, description, ..present.clone() };
         if kind == Kind::Custom {
@@ -106,6 +80,12 @@ async fn change(
     });
     publish(ctx, subject, "storage-volume-updated", &changed.await?, None);
     Ok(())
+}
+
+fn merge(mut present: Volume, patch: Patch) -> VolumePut {
+    present.config.extend(patch.config);
+    let description = patch.description.unwrap_or(present.description);
+    VolumePut { config: present.config, description, restore: patch.restore }
 }
 
 /// Checks the keys of an instance's volume. All keys with an effect belong to the instance and its root disk.

@@ -19,7 +19,7 @@ mod snapshots;
 pub mod substitutes;
 mod users;
 
-pub use change::{Patch, delete, patch, rename_volume, replace};
+pub use change::{Patch, delete, rename_volume, update};
 pub use copy::{VolumeCopy, receive};
 pub use create::create;
 pub use data::{GrowVolume, ReleaseVolume, RenameVolume, ResizeVolume, VolumeData, resume};
