@@ -29,6 +29,7 @@ mod instances;
 mod interface_names;
 mod jobs;
 mod last_copies;
+mod lifecycle;
 mod links;
 mod live_moves;
 mod lost_quorum;

@@ -16,7 +16,7 @@ const ACLS: &str = "/1.0/network-acls";
 
 /// Returns a member with an uplink, the bridge `br0`, the OVN networks `blue` and `green`, and the projects `p` and `q`, each
 /// with its own OVN network `lan`. Its northbound database is missing.
-fn site() -> Outcome<Member> {
+pub(super) fn site() -> Outcome<Member> {
     let [one] = cluster()?;
     let socket = format!("unix:{}", one.ctx().dir.join("missing.sock").display());
     one.patch("/1.0", config("network.ovn.northbound_connection", &socket))?;
