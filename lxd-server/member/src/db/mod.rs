@@ -276,7 +276,7 @@ fn needs_missing_step(error: &Error) -> bool {
 }
 
 fn restore<T: 'static>(result: Erased) -> T {
-    *result.downcast().expect("the closure returned this type")
+    *result.downcast().expect("the work returned this type")
 }
 
 /// Returns a random id for a new row of a kind that has no type in [`base::id`].
