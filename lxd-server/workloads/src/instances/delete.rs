@@ -183,7 +183,7 @@ pub(super) async fn forget(ctx: &Context, id: InstanceId) -> Result<()> {
     forget_container(ctx, id).await
 }
 
-/// Like [`forget`], but keeps the stored backups.
+/// Like `forget`, but keeps the stored backups.
 pub async fn forget_container(ctx: &Context, id: InstanceId) -> Result<()> {
     outages::end(ctx, id)?;
     apply::remove_rules(ctx, id).await?;
