@@ -52,6 +52,27 @@ fn the_newer_data_arrives_when_the_disk_of_the_former_owner_returns() -> Outcome
 }
 
 #[test]
+fn the_intact_volumes_of_a_former_owner_are_no_unknown_data() -> Outcome {
+    let [one, _two, _three] = cluster()?;
+    one.post(LOCAL, json!({"name": "data"}))?;
+    let mut request = replicated(1, "automatic");
+    request["devices"] = disk("data")["devices"].take();
+    request["devices"]["root"] = json!({"type": "disk", "path": "/", "pool": "other"});
+    one.on("node1").init("web", request)?;
+    wait_until_guarded(&one, "web");
+
+    unplug(&one);
+    wait_until_eq(|| one.places(), "web Stopped node2");
+    std::fs::create_dir_all(one.path("other/custom/default_stray")).unwrap();
+
+    let warnings = || one.block_on(lxd_workloads::instances::unknown_data(one.ctx()));
+    let named = || String::from_iter(warnings().into_iter().map(|warning| warning.message));
+    assert!(one.path("other/containers/web").exists());
+    assert!(named().contains("stray") && !named().contains("web"), "{}", named());
+    Ok(())
+}
+
+#[test]
 fn a_former_owner_deletes_the_data_of_a_deleted_instance() -> Outcome {
     let [one, two, _three] = cluster()?;
     lose_disk(&one)?;

@@ -1,15 +1,17 @@
 //! The comparison of this member's pools and containers with the database.
 
 use super::{is_busy, is_supported, lock_of, on_host, pools};
-use base::id::{InstanceId, VolumeId};
+use base::id::{InstanceId, MemberId, VolumeId};
 use host::instance::RunningContainer;
 use host::storage::Pool;
 use host::storage::descriptions::{self, Description};
 use host::storage::found::{self, Found};
 use host::storage::volumes::Volume;
 use lxd_member::context::Context;
+use lxd_member::db::Tx;
+use lxd_member::db::tables::failovers::{self, Remainder};
 use lxd_member::db::tables::places::{self, Place};
-use lxd_member::db::tables::volumes::Kind;
+use lxd_member::db::tables::volumes::{self, Kind};
 use lxd_member::error::Result;
 use lxd_member::jobs::Locked;
 use lxd_resources::model::errors::host_error;
@@ -83,6 +85,7 @@ pub(super) async fn take(ctx: &Context, pools: &[Pool]) -> Result<Survey> {
 async fn compare(ctx: &Context, all: &[Pool]) -> Result<Survey> {
     let node = ctx.node.id();
     let places = ctx.db.read_local(|tx| places::on_member(tx, node)).await?;
+    let remains = ctx.db.read_local(|tx| awaiting_delivery(tx, node)).await?;
     let ids = HashSet::<VolumeId>::from_iter(places.iter().map(|place| place.id));
     let containers = ctx.runtime.running(&|id| !ids.contains(&id.volume()));
     let mut survey = Survey { containers, ..Survey::default() };
@@ -99,6 +102,8 @@ async fn compare(ctx: &Context, all: &[Pool]) -> Result<Survey> {
             Err(reason) => drop(survey.unscanned.insert(pool.name.to_string(), reason)),
         }
     }
+    survey.unknown.retain(|one| !remains.iter().any(|remainder| one.is(remainder)));
+
     // A container can run under the id of an instance that had another name or pool.
     let is_any_unknown = !survey.unknown.is_empty();
     let running = ctx.runtime.running(&|_| is_any_unknown);
@@ -120,6 +125,20 @@ async fn compare(ctx: &Context, all: &[Pool]) -> Result<Survey> {
         one.ids = [one.owner, running, namesake, described].into_iter().flatten().collect();
     }
     Ok(survey)
+}
+
+/// Returns the volumes that have failed over from a member, and that it will deliver to their new owners or delete.
+fn awaiting_delivery(tx: &mut Tx<'_>, node: MemberId) -> Result<Vec<Remainder>> {
+    let own = failovers::pending(tx)?.into_iter().filter(|failover| failover.node == node);
+
+    let mut remains = Vec::new();
+    for remainder in own.flat_map(|failover| failover.remains) {
+        // A volume that was lost with its new owner has to be recovered.
+        if remainder.is_deleted || volumes::by_id(tx, remainder.id)?.is_some() {
+            remains.push(remainder);
+        }
+    }
+    Ok(remains)
 }
 
 impl Survey {
@@ -217,6 +236,11 @@ impl Unknown {
             Kind::Custom => description.config.volume.as_ref().map(|it| (&it.project, &it.name)),
         }?;
         (*project == self.project && *name == self.name).then_some(description)
+    }
+
+    /// Returns whether this is the data that a failover has left.
+    fn is(&self, remainder: &Remainder) -> bool {
+        self.pool.name.as_str() == remainder.pool && self.found.volume == remainder.name.on_host()
     }
 }
 
