@@ -175,6 +175,24 @@ fn transfers_and_refreshes_keep_everything() {
 }
 
 #[test]
+fn immutable_files_do_not_prevent_the_deletion_of_their_volume() {
+    let name = "contents::immutable_files_do_not_prevent_the_deletion_of_their_volume";
+    inside(name, |sandbox| async move {
+        let pool = pool(&sandbox, "dir").await;
+        let own = claim(&pool, &volume("c1"));
+        let root = volumes::create_volume(&pool, &own, Origin::Empty, TemporaryId::new(1)).await;
+        let root = root.unwrap();
+
+        let script = "cd \"$0\"; mkdir -p etc var/log; touch etc/resolv.conf var/log/audit
+            chattr +i etc/resolv.conf etc; chattr +a var/log/audit var/log";
+        run("sh", &["-euc", script, root.to_str().unwrap()]);
+
+        own.discard(&pool, TemporaryId::new(2)).await.unwrap();
+        assert!(!root.exists() && is_empty(&pool.path().join(".new")));
+    });
+}
+
+#[test]
 fn rounds_keep_everything() {
     inside("contents::rounds_keep_everything", |sandbox| check_rounds(sandbox, Format::Files));
 }

@@ -1,9 +1,13 @@
 //! The deletion of a tree by several threads, because each waits for the disk while a file's blocks are released.
 
+use std::fs;
+use std::io::{self, ErrorKind};
 use std::path::Path;
-use std::{fs, io};
 
-use rustix::fs::{AtFlags, FileType, Mode, OFlags, StatxAttributes, unlinkat};
+use rustix::fs::{
+    AtFlags, FileType, IFlags, Mode, OFlags, StatxAttributes, ioctl_getflags, ioctl_setflags,
+    unlinkat,
+};
 
 use super::Tree;
 use super::walk::{Entry, Visitor, walk};
@@ -17,15 +21,27 @@ const DEPTH_MAX: usize = 32;
 #[derive(Clone, Copy)]
 struct Unlink;
 
-/// Like [`fs::remove_dir_all`], which also follows no link. Blocks.
+/// A visitor that removes the flags of `chattr +i` and `+a`, which prevent a deletion even for root.
+struct Unprotect<'a>(&'a Tree);
+
+/// Like [`fs::remove_dir_all`], which also follows no link, but immutable files are deleted, too. Blocks.
 pub(crate) fn all(path: &Path) -> io::Result<()> {
     let flags = OFlags::DIRECTORY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
-    if let Ok(root) = rustix::fs::open(path, flags, Mode::empty()) {
-        // The last step deletes the entries that remain after an error, or reports it.
-        let _ = walk(&Tree::of(root.into(), path, false), 0, &mut [Unlink; THREADS]);
-    }
+    let Ok(root) = rustix::fs::open(path, flags, Mode::empty()) else {
+        return fs::remove_dir_all(path);
+    };
+    let tree = Tree::of(root.into(), path, false);
 
-    fs::remove_dir_all(path)
+    // The next step deletes the entries that remain after an error, or reports it.
+    let _ = walk(&tree, 0, &mut [Unlink; THREADS]);
+    match fs::remove_dir_all(path) {
+        Err(error) if error.kind() == ErrorKind::PermissionDenied => {
+            // The second attempt reports the files that keep their flags.
+            let _ = walk(&tree, (), &mut [Unprotect(&tree)]);
+            fs::remove_dir_all(path)
+        }
+        deleted => deleted,
+    }
 }
 
 impl Visitor for Unlink {
@@ -37,9 +53,32 @@ impl Visitor for Unlink {
             unlinkat(entry.directory, entry.name, AtFlags::empty())?;
         }
 
-        let is_mount = entry.status.stx_attributes.contains(StatxAttributes::MOUNT_ROOT);
-        Ok((*depth < DEPTH_MAX && !is_mount).then_some(depth + 1))
+        Ok((*depth < DEPTH_MAX && !is_mount(entry)).then_some(depth + 1))
     }
+}
+
+impl Visitor for Unprotect<'_> {
+    type Parent = ();
+
+    fn visit(&mut self, (): &(), entry: &Entry) -> io::Result<Option<()>> {
+        if is_mount(entry) {
+            return Ok(None);
+        }
+
+        let protections = StatxAttributes::IMMUTABLE | StatxAttributes::APPEND;
+        if entry.status.stx_attributes.intersects(protections)
+            && let Some(found) = self.0.find(entry.path.as_os_str())?
+            && (found.metadata.is_file() || found.metadata.is_dir())
+        {
+            let file = found.open(OFlags::RDONLY | OFlags::NONBLOCK)?;
+            ioctl_setflags(&file, ioctl_getflags(&file)? - (IFlags::IMMUTABLE | IFlags::APPEND))?;
+        }
+        Ok(Some(()))
+    }
+}
+
+fn is_mount(entry: &Entry) -> bool {
+    entry.status.stx_attributes.contains(StatxAttributes::MOUNT_ROOT)
 }
 
 #[cfg(test)]
