@@ -24,6 +24,7 @@ use tokio::io::BufReader;
 use tokio_util::bytes::Bytes;
 use tokio_util::io::ReaderStream;
 
+use super::attributes;
 use super::image::Error;
 use super::programs::Program;
 
@@ -52,11 +53,12 @@ pub(super) fn can_leave_out(name: &str) -> bool {
     !name.contains(['\n', '\\']) && !name.ends_with(char::is_whitespace)
 }
 
-/// Returns a program that extracts the output of [`send`] from its standard input into a directory.
+/// Returns a program that extracts the output of [`send`] from its standard input into a directory. It fails if the file
+/// system cannot store an extended attribute.
 pub(super) fn receive(into: &Path) -> Program {
     // Access control lists are restored from their extended attributes, because names can have other ids on this host. Those
     // of directories are set last, so that no file inherits them.
-    unpack(into).arg("--delay-directory-restore")
+    unpack(into).arg("--delay-directory-restore").failing_on(reports_lost_attribute)
 }
 
 /// Returns a program that extracts any tarball from its standard input into a directory.
@@ -134,6 +136,13 @@ impl Archive {
 /// Replaces the error for data that is not a tarball, if its first bytes show another known format.
 fn explain(head: &[u8], error: Error) -> Error {
     if head.starts_with(b"VMA\0") { Error::VirtualMachine } else { error }
+}
+
+/// Returns whether a warning is about an extended attribute that is data. Such warnings do not affect the exit status.
+fn reports_lost_attribute(line: &str) -> bool {
+    let rest = line.split_once("setxattrat: Cannot set '");
+    let name = rest.and_then(|(_, rest)| rest.split_once("' extended attribute"));
+    name.is_some_and(|(name, _)| attributes::is_data(name.as_bytes()))
 }
 
 fn create() -> Program {

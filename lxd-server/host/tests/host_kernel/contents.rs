@@ -175,6 +175,40 @@ fn transfers_and_refreshes_keep_everything() {
 }
 
 #[test]
+fn a_transfer_names_the_files_whose_attributes_do_not_fit() {
+    inside(
+        "contents::a_transfer_names_the_files_whose_attributes_do_not_fit",
+        |sandbox| async move {
+            // On ext4, all attributes of a file share one block.
+            let mount =
+                "truncate -s 1G \"$0.img\"; mkfs.ext4 -q \"$0.img\"; mount \"$0.img\" \"$0\"";
+            run("sh", &["-euc", mount, sandbox.root().to_str().unwrap()]);
+            let to = pool(&sandbox, "dir").await;
+
+            let from = pool(&sandbox, "btrfs").await;
+            let fixture = Fixture::new(&sandbox, &from, volume("c1")).await;
+            let set = |name: &str, value: &str, file: &str| {
+                let path = fixture.root().join("rootfs").join(file);
+                run("setfattr", &["--name", name, "--value", value, path.to_str().unwrap()]);
+            };
+            set("security.NTACL", &"x".repeat(5000), "large");
+            set("btrfs.compression", "zstd", "holes");
+
+            for format in [Format::Tar, Format::Files, Format::Patches] {
+                let copy = claim(&to, &volume("c2"));
+                let data = fixture.send(&[None], format, Base::default()).await;
+                let mut incoming = Incoming::new(&to, &copy, format).unwrap();
+                let received = incoming.receive(&[None], TemporaryId::new(10), &data[..]).await;
+                incoming.delete().await.unwrap();
+
+                let error = received.unwrap_err().to_string();
+                assert!(error.contains("rootfs/large") && !error.contains("holes"), "{error}");
+            }
+        },
+    );
+}
+
+#[test]
 fn immutable_files_do_not_prevent_the_deletion_of_their_volume() {
     let name = "contents::immutable_files_do_not_prevent_the_deletion_of_their_volume";
     inside(name, |sandbox| async move {

@@ -15,7 +15,15 @@ use super::section::{self, Action, Change, Expected, block_length};
 use crate::storage::Error;
 use crate::storage::volumes::subvolume::{self, Nested};
 use crate::storage::volumes::tree::shared::Shared;
-use crate::storage::volumes::tree::{Handle, Tree, holes};
+use crate::storage::volumes::tree::{Handle, Stored, Tree, holes};
+
+/// The number of files that [`Incomplete`] names.
+const NAMED_MAX: usize = 10;
+
+/// The first files of a section whose extended attributes the file system cannot store. A replica is still more useful
+/// than none, but the original of a move or a copy may be deleted.
+#[derive(Default)]
+pub(crate) struct Incomplete(Vec<PathBuf>);
 
 /// The file to which blocks are written.
 struct Selected {
@@ -31,22 +39,45 @@ struct Place {
 }
 
 /// Applies the next section. Shared files are copied before they change.
-pub(crate) fn section(tree: &Tree, mut shared: Shared, from: &mut dyn Read) -> Result<(), Error> {
+pub(crate) fn section(
+    tree: &Tree,
+    mut shared: Shared,
+    from: &mut dyn Read,
+) -> Result<Incomplete, Error> {
     if tree.has_subvolumes {
         subvolume::unlock(&tree.path).map_err(Error::host("update", &tree.path))?;
     }
 
     let mut selected = None;
+    let mut incomplete = Incomplete::default();
     while let Some(change) = section::read(from).map_err(|_| Error::Interrupted)? {
         let failed = |error| tree.failed("update", &change.path, error);
         if let Action::Expect(expected) = change.action {
             check(tree, &change.path, expected)?;
             shared.separate(tree, &change.path).map_err(failed)?;
         }
-        apply(tree, &change, &mut selected).map_err(failed)?;
+        apply(tree, &change, &mut selected, &mut incomplete).map_err(failed)?;
     }
 
-    Ok(())
+    Ok(incomplete)
+}
+
+impl Incomplete {
+    /// Returns an error that names the files, if there are any.
+    pub(crate) fn reject(self) -> Result<(), Error> {
+        if self.0.is_empty() {
+            return Ok(());
+        }
+
+        let names = Vec::from_iter(self.0.iter().map(|path| format!("{path:?}")));
+        Err(Error::LostAttributes(names.join(", ")))
+    }
+
+    fn add(&mut self, path: &OsStr) {
+        if self.0.len() < NAMED_MAX {
+            self.0.push(path.into());
+        }
+    }
 }
 
 /// Returns [`Error::NoBase`] if a tree lacks an entry.
@@ -59,7 +90,12 @@ pub(crate) fn check(tree: &Tree, path: &OsStr, expected: Expected) -> Result<(),
     if fits { Ok(()) } else { Err(Error::NoBase) }
 }
 
-fn apply(tree: &Tree, change: &Change, selected: &mut Option<Selected>) -> io::Result<()> {
+fn apply(
+    tree: &Tree,
+    change: &Change,
+    selected: &mut Option<Selected>,
+    incomplete: &mut Incomplete,
+) -> io::Result<()> {
     let Change { path, action, data } = change;
     match action {
         Action::Expect(_) => {}
@@ -97,7 +133,11 @@ fn apply(tree: &Tree, change: &Change, selected: &mut Option<Selected>) -> io::R
             }
         }
         Action::Attributes(attributes) => {
-            tree.find(path)?.map_or(Ok(()), |found| found.set_attributes(attributes))?;
+            if let Some(found) = tree.find(path)?
+                && found.set_attributes(attributes)? != Stored::All
+            {
+                incomplete.add(path);
+            }
         }
         Action::Lock if tree.has_subvolumes => {
             subvolume::lock(&tree.path, &[Nested { path: path.into(), is_read_only: true }])?;

@@ -135,7 +135,8 @@ impl Store {
         }
 
         let tree = Tree::open(&self.tree(part.point), self.is_btrfs())?;
-        bridge::consume(from, move |from| apply::section(&tree, Shared::default(), from)).await
+        bridge::consume(from, move |from| apply::section(&tree, Shared::default(), from).map(drop))
+            .await
     }
 
     /// Creates the volume to which the sections of a point are applied.

@@ -256,8 +256,8 @@ impl<'a> Incoming<'a> {
 
         let shared = self.find_shared(root).await?;
         let tree = Tree::open(root, matches!(self.driver, Kind::Btrfs))?;
-        let applied =
-            bridge::consume_frames(frames, move |from| apply::section(&tree, shared, from)).await;
+        let apply = move |from: &mut dyn io::Read| apply::section(&tree, shared, from)?.reject();
+        let applied = bridge::consume_frames(frames, apply).await;
 
         // A write to the volume also changes a linked base, and this error names the file.
         if let (Err(Error::NoBase), Some(linked)) = (&applied, &self.linked) {

@@ -28,14 +28,13 @@ use rustix::io::Errno;
 use serde::{Deserialize, Serialize};
 use tokio_util::sync::CancellationToken;
 
+use crate::attributes::{LABEL, is_data};
 use crate::storage::Error;
 
 /// The path of the top directory.
 pub(crate) const TOP: &str = ".";
 /// The size of the longest extended attribute in Linux, and of the longest list of their names.
 pub(crate) const XATTR_BYTES_MAX: usize = 64 << 10;
-/// The label of SELinux, which belongs to the host.
-const LABEL: &[u8] = b"security.selinux";
 
 /// The open top directory of a volume.
 pub(crate) struct Tree {
@@ -68,6 +67,14 @@ pub(crate) struct Attributes {
     /// The target of a symbolic link.
     target: Option<OsString>,
     extended: BTreeMap<OsString, Vec<u8>>,
+}
+
+/// The extended attributes that an entry has received.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Stored {
+    All,
+    /// The file system has no room or no support for some that are data.
+    Some,
 }
 
 impl Tree {
@@ -199,9 +206,9 @@ impl Handle {
     }
 
     /// Gives the entry these attributes, unless it has another type.
-    pub(crate) fn set_attributes(&self, wanted: &Attributes) -> io::Result<()> {
+    pub(crate) fn set_attributes(&self, wanted: &Attributes) -> io::Result<Stored> {
         if FileType::from_raw_mode(self.metadata.mode()) != FileType::from_raw_mode(wanted.mode) {
-            return Ok(());
+            return Ok(Stored::All);
         }
 
         let path = self.path();
@@ -209,8 +216,11 @@ impl Handle {
         chown(&path, Some(wanted.user), Some(wanted.group))?;
 
         remove_extended(&path)?;
+        let mut stored = Stored::All;
         for (name, value) in &wanted.extended {
-            set_extended(&path, name, value)?;
+            if !set_extended(&path, name, value)? && is_data(name.as_bytes()) {
+                stored = Stored::Some;
+            }
         }
 
         if !self.metadata.is_symlink() {
@@ -219,7 +229,8 @@ impl Handle {
 
         let time = Timespec { tv_sec: wanted.modified, tv_nsec: wanted.nanoseconds };
         let times = Timestamps { last_access: time, last_modification: time };
-        Ok(rustix::fs::utimensat(CWD, &path, &times, AtFlags::empty())?)
+        rustix::fs::utimensat(CWD, &path, &times, AtFlags::empty())?;
+        Ok(stored)
     }
 }
 
@@ -268,15 +279,15 @@ fn extended_names(path: &Path) -> io::Result<Vec<OsString>> {
     Ok(names.map(|name| OsStr::from_bytes(name).to_owned()).collect())
 }
 
-/// Sets an extended attribute. If the file system cannot store it, a copy without it is more useful than none.
-fn set_extended(path: &Path, name: &OsStr, value: &[u8]) -> io::Result<()> {
+/// Sets an extended attribute, and returns whether the file system can store it.
+fn set_extended(path: &Path, name: &OsStr, value: &[u8]) -> io::Result<bool> {
     let is_dispensable = value.len() > 256 || name.as_bytes().starts_with(b"user.");
     match rustix::fs::setxattr(path, name, value, XattrFlags::empty()) {
         Err(Errno::NOTSUP | Errno::TOOBIG | Errno::RANGE) => {}
         // On ext4, all attributes of a file share one block.
         Err(Errno::NOSPC) if rustix::fs::statvfs(path)?.f_bavail > 0 && is_dispensable => {}
-        set => return Ok(set?),
+        set => return Ok(set.map(|()| true)?),
     }
     tracing::warn!(?name, "The storage pool cannot store an extended attribute");
-    Ok(())
+    Ok(false)
 }
