@@ -154,3 +154,24 @@ fn images_and_backups_move_to_a_volume_and_back() -> Outcome {
     let root = json!({"root": {"type": "disk", "pool": "other", "path": "/"}});
     one.init("b", json!({"devices": root}))
 }
+
+#[test]
+fn an_unexpected_answer_of_an_image_server_is_an_error_that_does_not_quote_it() -> Outcome {
+    let [one] = cluster()?;
+    for answer in
+        [r#""hunter2""#, r#"["hunter2"]"#, r#"{"metadata": "hunter2", "index": "hunter2"}"#]
+    {
+        let listener = one.block_on(tokio::net::TcpListener::bind(loopback())).unwrap();
+        let server = format!("http://{}", listener.local_addr().unwrap());
+        let router = axum::Router::new().fallback(move || async move { answer });
+        one.block_on(async { drop(tokio::spawn(axum::serve(listener, router).into_future())) });
+
+        for protocol in ["lxd", "simplestreams"] {
+            let source =
+                json!({"type": "image", "protocol": protocol, "server": server, "alias": "a"});
+            let error = one.post("/1.0/images", json!({"source": source})).unwrap_err().text;
+            assert!(error.contains(&server) && !error.contains("hunter2"), "{answer}: {error}");
+        }
+    }
+    Ok(())
+}

@@ -174,7 +174,7 @@ impl Client {
                 return Err(malformed(url, "the file is too large"));
             }
         }
-        serde_json::from_slice(&text).map_err(|error| malformed(url, &error.to_string()))
+        serde_json::from_slice(&text).map_err(|error| malformed(url, &without_contents(&error)))
     }
 
     pub(super) async fn get(&self, url: &str) -> Result<Response, Error> {
@@ -244,6 +244,14 @@ pub fn parse_proxies(proxies: &Proxies) -> Result<Vec<Proxy>, Error> {
         parsed.push(proxy.no_proxy(NoProxy::from_string(&proxies.exceptions())));
     }
     Ok(parsed)
+}
+
+/// Describes an invalid document without quoting it. A client may choose a URL that only the member should read.
+fn without_contents(error: &serde_json::Error) -> String {
+    match error.is_data() {
+        true => format!("unexpected contents at line {} column {}", error.line(), error.column()),
+        false => error.to_string(),
+    }
 }
 
 fn invalid_certificate(error: reqwest::Error) -> Error {

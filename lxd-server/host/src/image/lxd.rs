@@ -4,8 +4,8 @@ use std::path::Path;
 
 use futures::{Stream, TryStreamExt};
 use multer::Multipart;
+use serde::Deserialize;
 use serde::de::DeserializeOwned;
-use serde_json::Value;
 use shared_api::images::{Image, ImageAliasesEntry};
 use shared_api::paths;
 use tokio_util::io::StreamReader;
@@ -22,6 +22,12 @@ pub struct Source<'a> {
     pub secret: &'a str,
     /// The project of the image, or an empty text.
     pub project: &'a str,
+}
+
+/// A successful response of the server.
+#[derive(Deserialize)]
+struct Response<T> {
+    metadata: T,
 }
 
 impl Source<'_> {
@@ -57,10 +63,8 @@ impl Source<'_> {
     }
 
     async fn get<T: DeserializeOwned>(&self, client: &Client, path: &str) -> Result<T, Error> {
-        let url = self.url(path);
-        let mut response: Value = client.json(&url).await?;
-        let metadata = response["metadata"].take();
-        serde_json::from_value(metadata).map_err(|error| malformed(&url, &error.to_string()))
+        let response: Response<T> = client.json(&self.url(path)).await?;
+        Ok(response.metadata)
     }
 
     fn url(&self, path: &str) -> String {
