@@ -26,7 +26,7 @@ use crate::http::revocation;
 use crate::http::routing::{self, Router, Scope, get, post, put};
 use lxd_member::access::{Action, Caller, Entity, EntityType, Object, Permit, authorize};
 use lxd_member::context::Context;
-use lxd_member::error::{Error, ErrorContext, Result};
+use lxd_member::error::{Error, ErrorContext, Kind, Result};
 use lxd_member::peers::streams::CHUNK_BYTES;
 use lxd_resources::images::{self, Alias, Files, Upload};
 use lxd_resources::model::projects::{self, Place};
@@ -45,7 +45,7 @@ pub(super) fn routes() -> Router {
         Router::new(Scope::Server).route(paths::INTERNAL_IMAGE, copies.needs(Action::Coordinate));
     Router::new(Scope::Project)
         .hosted()
-        .route(paths::IMAGES, get(list).needs(Action::Discover))
+        .route(paths::IMAGES, get(list).needs(Action::Discover).spans_projects())
         .route(paths::IMAGES, upload.at(Owner::ChosenBy(choose_publisher)))
         .route(paths::IMAGE, get(show).needs(Action::Discover))
         .route(paths::IMAGE, put(update).patch(update).needs(Action::Edit))
@@ -58,11 +58,13 @@ pub(super) fn routes() -> Router {
 }
 
 async fn list(who: Caller, State(ctx): State<Context>, query: Query) -> Result<Response> {
-    let project = existing_project(&ctx, &who, &query).await?;
+    let project = query.project();
     let only_public = !who.may(Action::View, Entity::Project(project));
     let mut found = if query.is_set("all-projects") {
         authorize(&who, Action::View, Entity::Server)?;
         images::list_all(&ctx.db).await?
+    } else if is_concealed(&ctx, &who, project).await {
+        Vec::new()
     } else {
         images::list(&ctx.db, project, only_public).await?
     };
@@ -347,22 +349,20 @@ async fn find(
     fingerprint: &str,
     query: &Query,
 ) -> Result<Image> {
-    let project = existing_project(ctx, who, query).await?;
+    let project = query.project();
+    if is_concealed(ctx, who, project).await {
+        return Err(Error::not_found("Image not found"));
+    }
+
     let is_allowed = who.may(action, &Object::new(EntityType::Image, project, fingerprint));
     let only_public = !is_allowed && !has_secret(ctx, fingerprint, query);
     images::get(&ctx.db, project, fingerprint, only_public).await
 }
 
-/// Returns the project of a request that untrusted clients may send.
-///
-/// # Errors
-/// Not found for such callers if the project does not exist, as if it had no public images.
-async fn existing_project<'a>(ctx: &Context, who: &Caller, query: &'a Query) -> Result<&'a str> {
-    let project = query.project();
-    if !who.may(Action::View, Entity::Project(project)) {
-        projects::check(&ctx.db, project).await.map_err(|_| Error::not_found("Image not found"))?;
-    }
-    Ok(project)
+/// Returns whether a project is missing and the caller must not learn that. It then acts as one without public images.
+async fn is_concealed(ctx: &Context, who: &Caller, project: &str) -> bool {
+    !who.may(Action::View, Entity::Project(project))
+        && projects::check(&ctx.db, project).await.is_err_and(|error| error.kind == Kind::NotFound)
 }
 
 fn header<'a>(headers: &'a HeaderMap, name: &str) -> &'a str {

@@ -72,6 +72,11 @@ impl Client {
         Self { query: format!("{}&project={name}", self.query), ..self.clone() }
     }
 
+    /// Returns a client whose requests name neither a project nor a member.
+    pub(super) fn without_parameters(&self) -> Self {
+        Self { query: String::new(), ..self.clone() }
+    }
+
     /// Returns a new client that is restricted to a project.
     pub(super) fn tenant(&self, project: &str) -> Outcome<Self> {
         let entry = json!({"type": "client", "restricted": true, "projects": [project]});
@@ -180,8 +185,7 @@ impl Client {
         let Some(id) = metadata["id"].as_str().filter(|_| metadata["class"] == "task") else {
             return Ok(metadata);
         };
-        let plain = Self { query: String::new(), ..self.clone() };
-        let ended = plain.get(&format!("/1.0/operations/{id}/wait"))?;
+        let ended = self.without_parameters().get(&format!("/1.0/operations/{id}/wait"))?;
         match ended["status_code"].as_u64().unwrap() {
             200 => Ok(ended),
             status => {

@@ -175,3 +175,34 @@ fn an_unexpected_answer_of_an_image_server_is_an_error_that_does_not_quote_it() 
     }
     Ok(())
 }
+
+#[test]
+fn untrusted_clients_cannot_tell_a_missing_project_from_one_without_public_images() -> Outcome {
+    let [one] = cluster()?;
+    one.post("/1.0/projects", json!({"name": "shop"}))?;
+
+    for path in ["", "/aliases/tiny", "/0123456789ab", "/0123456789ab/export"] {
+        let answer = |project| {
+            let outcome = one.remote(None).project(project).get(&format!("/1.0/images{path}"));
+            outcome.map_err(|failure| (failure.status, failure.text))
+        };
+        assert_eq!(answer("missing"), answer("shop"), "{path}");
+    }
+    Ok(())
+}
+
+#[test]
+fn a_tenant_lists_its_images_of_all_projects() -> Outcome {
+    let [one] = cluster()?;
+    let export = one.request("GET", &format!("{}/export", image_url(&one)?));
+    let file = one.send(export, Default::default())?;
+    one.post("/1.0/projects", json!({"name": "shop"}))?;
+    one.project("shop").import("/1.0/images", "tiny", &file)?;
+    let tenant = one.tenant("shop")?.without_parameters();
+
+    let listed = tenant.get("/1.0/images?all-projects=true&recursion=1")?;
+    let projects = Vec::from_iter(listed.as_array().unwrap().iter().map(|image| &image["project"]));
+    assert_eq!(projects, ["shop"]);
+    rejected(one.remote(None).get("/1.0/images?all-projects=true"), "not authorized");
+    Ok(())
+}

@@ -7,7 +7,7 @@ use shared_api::images::{
 };
 use shared_api::paths;
 
-use super::existing_project;
+use super::is_concealed;
 use crate::http::etag::ETag;
 use crate::http::extract::{Body, Path, Query};
 use crate::http::respond::{Created, Empty, Tagged, listing};
@@ -53,11 +53,16 @@ async fn show_alias(
     Path(name): Path<String>,
     query: Query,
 ) -> Result<Tagged<ImageAliasesEntry>> {
-    let project = existing_project(&ctx, &who, &query).await?;
+    let project = query.project();
+    let missing = || Error::not_found("Image alias not found");
+    if is_concealed(&ctx, &who, project).await {
+        return Err(missing());
+    }
+
     let alias = images::get_alias(&ctx.db, project, &name).await?;
     if !who.may(Action::View, &Object::new(EntityType::ImageAlias, project, &name)) {
         let image = images::get(&ctx.db, project, &alias.target, true).await;
-        image.map_err(|_| Error::not_found("Image alias not found"))?;
+        image.map_err(|_| missing())?;
     }
     let tag = ETag::of(&(&alias.description, &alias.target));
     Ok(Tagged(alias, tag))

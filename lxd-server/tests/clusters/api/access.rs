@@ -23,7 +23,8 @@ const OF_PROJECTS: [&str; 13] = [
     "/1.0/storage-pools/{name}/volumes",
 ];
 /// Lists that ignore the project if all are requested, and then only contain those of a restricted client.
-const OF_ALL_PROJECTS: [&str; 9] = [
+const OF_ALL_PROJECTS: [&str; 10] = [
+    "/1.0/images",
     "/1.0/backup-targets/{name}/backups",
     "/1.0/events",
     "/1.0/instances",
