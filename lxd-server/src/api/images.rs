@@ -13,7 +13,9 @@ use shared_api::disks::IMAGE_FILE;
 use shared_api::images::{Image, ImagePut, ImagesPost};
 use shared_api::instances::InstanceKind;
 use shared_api::paths;
+use std::net::Ipv4Addr;
 use std::path::Path as FilePath;
+use std::time::Duration;
 use tokio::io::AsyncWriteExt;
 use tokio_util::io::{ReaderStream, StreamReader};
 
@@ -24,11 +26,12 @@ use crate::http::owner::{Arrival, Choice, Owner};
 use crate::http::respond::{Accepted, Empty, Tagged, listing};
 use crate::http::revocation;
 use crate::http::routing::{self, Router, Scope, get, post, put};
+use lxd_control::auth::principals::{self, Freshness};
 use lxd_member::access::{Action, Caller, Entity, EntityType, Object, Permit, authorize};
 use lxd_member::context::Context;
 use lxd_member::error::{Error, ErrorContext, Kind, Result};
 use lxd_member::peers::streams::CHUNK_BYTES;
-use lxd_resources::images::{self, Alias, Files, Upload};
+use lxd_resources::images::{self, Alias, Files, Secret, Upload};
 use lxd_resources::model::projects::{self, Place};
 use lxd_resources::owned;
 use lxd_workloads::instances;
@@ -86,6 +89,7 @@ async fn show(
     Path(fingerprint): Path<String>,
     query: Query,
 ) -> Result<Tagged<Image>> {
+    let who = reader(&ctx, who, &fingerprint, &query).await?;
     let image = find(&ctx, &who, Action::View, &fingerprint, &query).await?;
     let tag = tag(&image);
     Ok(Tagged(image, tag))
@@ -115,15 +119,28 @@ async fn delete(
 
 /// Creates a secret with which another server can read a private image.
 async fn create_secret(
+    who: Caller,
     State(ctx): State<Context>,
     Path(fingerprint): Path<String>,
     query: Query,
 ) -> Result<Accepted> {
-    images::create_secret(&ctx, query.project(), &fingerprint).await.map(Accepted)
+    images::create_secret(&ctx, &who, query.project(), &fingerprint).await.map(Accepted)
 }
 
-fn has_secret(ctx: &Context, fingerprint: &str, query: &Query) -> bool {
-    query.get("secret").is_some_and(|secret| images::is_secret(ctx, fingerprint, secret))
+/// Returns the caller whose rights apply to the reading of an image. That is the creator of the request's secret, as long
+/// as it could create another one.
+async fn reader(ctx: &Context, who: Caller, fingerprint: &str, query: &Query) -> Result<Caller> {
+    let secret = query.get("secret").and_then(|text| Secret::verify(ctx, fingerprint, text));
+    let Some(Secret { creator, .. }) = secret else { return Ok(who) };
+    let Some(proof) = creator else { return Ok(Caller::Daemon) };
+
+    let current = Freshness::Confirmed { age_max: Duration::ZERO };
+    let principal = Box::pin(principals::look_up(ctx, &proof, current)).await?;
+    let address = who.address().unwrap_or_else(|| (Ipv4Addr::LOCALHOST, 0).into());
+    let creator = principal.map(|principal| Caller::client(proof, principal, address));
+
+    let image = Object::new(EntityType::Image, query.project(), fingerprint);
+    Ok(creator.filter(|creator| creator.may(Action::ViewSecrets, &image)).unwrap_or(who))
 }
 
 async fn refresh(
@@ -255,9 +272,10 @@ async fn export(
     Path(fingerprint): Path<String>,
     query: Query,
 ) -> Result<Response> {
+    let who = reader(&ctx, who, &fingerprint, &query).await?;
     let image = find(&ctx, &who, Action::ViewSecrets, &fingerprint, &query).await?;
     let response = send(&ctx, &image).await?;
-    if image.public || has_secret(&ctx, &fingerprint, &query) {
+    if image.public {
         return Ok(response);
     }
 
@@ -341,7 +359,7 @@ async fn read(path: &FilePath) -> Result<ReaderStream<tokio::fs::File>> {
     Ok(ReaderStream::with_capacity(file, CHUNK_BYTES))
 }
 
-/// Returns an image if it is public, if the request has its secret, or if the caller may take an action on it.
+/// Returns an image if it is public, or if the caller may take an action on it.
 async fn find(
     ctx: &Context,
     who: &Caller,
@@ -355,8 +373,7 @@ async fn find(
     }
 
     let is_allowed = who.may(action, &Object::new(EntityType::Image, project, fingerprint));
-    let only_public = !is_allowed && !has_secret(ctx, fingerprint, query);
-    images::get(&ctx.db, project, fingerprint, only_public).await
+    images::get(&ctx.db, project, fingerprint, !is_allowed).await
 }
 
 /// Returns whether a project is missing and the caller must not learn that. It then acts as one without public images.

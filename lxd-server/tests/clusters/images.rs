@@ -206,3 +206,30 @@ fn a_tenant_lists_its_images_of_all_projects() -> Outcome {
     rejected(one.remote(None).get("/1.0/images?all-projects=true"), "not authorized");
     Ok(())
 }
+
+#[test]
+fn the_secret_of_an_image_ends_with_the_rights_of_its_creator() -> Outcome {
+    let [one, two] = cluster()?;
+    let fingerprint = one.get("/1.0/images/aliases/tiny")?["target"].take();
+    let image = format!("/1.0/images/{}", fingerprint.as_str().unwrap());
+    let create = |creator: &Client| {
+        let created = creator.post(&format!("{image}/secret"), json!({})).unwrap();
+        created["metadata"]["secret"].as_str().unwrap().to_owned()
+    };
+    let is_accepted = |secret: &str| {
+        let url = format!("{image}/export?secret={secret}");
+        two.remote(None).open(&url).status().is_success()
+    };
+
+    let operator = ["project /1.0/projects/default operator"];
+    let [deleted, demoted] = ["a", "b"].map(|name| create(&one.identity(name, &operator).unwrap()));
+    let of_root = create(&one);
+    assert!([&deleted, &demoted, &of_root].into_iter().all(|secret| is_accepted(secret)));
+
+    one.delete("/1.0/auth/identities/tls/a")?;
+    one.delete("/1.0/auth/groups/b")?;
+    let (without_creator, _) = deleted.split_once("-certificate-").unwrap_or((&deleted, ""));
+    assert!(!is_accepted(&deleted) && !is_accepted(&demoted) && !is_accepted(without_creator));
+    assert!(is_accepted(&of_root));
+    Ok(())
+}

@@ -1,12 +1,10 @@
-//! Images of other LXD servers, and secrets with which they read the images of this one.
+//! Images of other LXD servers.
 
 use super::import::{Upload, add};
 use super::proxies::proxies;
 use super::remote::{LOOK_UP_FAILED, Server};
 use super::{fetch, find, home, new_files};
 use crate::model::errors::host_error;
-use crate::model::tokens;
-use base::clock;
 use host::image::download::{Client, Progress};
 use host::image::lxd::Source;
 use lxd_member::context::Context;
@@ -15,16 +13,8 @@ use lxd_member::error::{Error, Result};
 use lxd_member::tls;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
-use serde_json::json;
-use sha2::{Digest, Sha256};
 use shared_api::fingerprint::Fingerprint;
 use shared_api::images::Image;
-use shared_api::operations::Operation;
-use subtle::ConstantTimeEq;
-use uuid::Uuid;
-
-/// Time for which a secret is valid, in seconds.
-const SECRET_LIFETIME: i64 = 3600;
 
 /// Returns the fingerprint of an image of another server, and downloads it if necessary.
 pub(super) async fn newest(
@@ -91,35 +81,4 @@ async fn client(ctx: &Context, server: &Server) -> Result<Client> {
         }
     };
     client.map_err(|error| host_error(&error))
-}
-
-/// Creates a secret for an image, with which other servers can read it from every member.
-pub async fn create_secret(ctx: &Context, project: &str, fingerprint: &str) -> Result<Operation> {
-    let selector = find::Selector::Fingerprint(fingerprint.to_owned());
-    let image = ctx.db.read(|tx| find::find(tx, project, &selector)).await?;
-    let now = clock::now();
-    let expires = now.as_second() + SECRET_LIFETIME;
-    let secret = format!("{expires}-{}", sign(ctx, &image.fingerprint, expires));
-    let shown = json!({"secret": secret});
-    let description = "Image download token".to_owned();
-    Ok(Operation { description, ..tokens::operation(ctx, Uuid::new_v4(), now, &shown) })
-}
-
-/// Returns whether a request for an image contains a valid secret.
-pub fn is_secret(ctx: &Context, fingerprint: &str, secret: &str) -> bool {
-    let Some((expires, signature)) = secret.split_once('-') else { return false };
-    let expires: i64 = expires.parse().unwrap_or_default();
-    let expected = sign(ctx, fingerprint, expires);
-    let is_signed = bool::from(expected.as_bytes().ct_eq(signature.as_bytes()));
-    is_signed && expires > clock::now().as_second()
-}
-
-/// Signs a secret with the key that all members share.
-fn sign(ctx: &Context, fingerprint: &str, expires: i64) -> String {
-    let public = ctx.tls.public();
-    let inner = format!("image {fingerprint} until {expires}");
-    let inner = Sha256::new().chain_update(public.secret_key()).chain_update(inner).finalize();
-    // The second hash prevents that a signature is extended.
-    let outer = Sha256::new().chain_update(public.secret_key()).chain_update(inner).finalize();
-    format!("{outer:x}")
 }

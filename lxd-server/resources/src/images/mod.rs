@@ -14,6 +14,7 @@ mod profiles;
 mod proxies;
 mod remote;
 mod replicate;
+mod secrets;
 mod view;
 
 pub use aliases::{
@@ -26,13 +27,13 @@ pub use fetch::{discard, fetch, forget_downloads, new_files};
 pub use find::{Selector, find};
 pub use import::{Upload, import, upload};
 pub use kinds::{requested_kind, require_kind};
-pub use lxd::{create_secret, is_secret};
 pub use maintain::{Maintenance, maintain_once, refresh};
 pub use profiles::{find_profiles, profiles_of};
 pub use proxies::check_proxies;
 pub use proxies::proxies;
 pub use remote::{Server, from_server};
 pub use replicate::{Copies, keep_copy};
+pub use secrets::{Secret, create_secret};
 pub use view::{get, list, list_all};
 
 pub use host::image::{Files, extension};
