@@ -8,7 +8,7 @@ use shared_api::operations::StatusCode;
 use shared_api::paths;
 
 use super::state;
-use crate::client::Client;
+use crate::client::{self, Client};
 use crate::context::Context;
 
 /// Delete instances and snapshots
@@ -87,6 +87,13 @@ async fn delete(target: &Deletion, force: bool) -> anyhow::Result<()> {
         if !force {
             bail!("The instance is currently running, stop it first or pass --force");
         }
+
+        // The server rejects the deletion of a running instance, but checks the permission first.
+        match client.run_delete(&client.in_project(&path(name), &[])).await {
+            Err(error) if !client::is_forbidden(&error) => {}
+            answer => return answer.map(drop),
+        }
+
         let stop = "stop".to_owned();
         let stop = InstanceStatePut { action: stop, timeout: -1, force, stateful: false };
         let stopped = state::put(client, name, &stop).await;
