@@ -227,6 +227,32 @@ fn restricted_clients_run_only_unprivileged_instances() -> Outcome {
 }
 
 #[test]
+fn restricted_clients_keep_but_cannot_extend_the_exceptions_of_an_administrator() -> Outcome {
+    let [one] = cluster()?;
+    let tenant = one.tenant("default")?;
+    let mount = |source: &str| json!({"d": {"type": "disk", "source": source, "path": "/mnt"}});
+    let memory = || config("limits.memory", "1GiB");
+    one.init("c1", json!({"config": {"security.nesting": "true"}, "devices": mount("/tmp")}))?;
+
+    tenant.patch(C1, memory())?;
+    tenant.patch("/1.0/profiles/default", memory())?;
+    rejected(tenant.patch(C1, json!({"devices": mount("/etc")})), "forbidden");
+    rejected(tenant.copy("c1", "c2", json!({})), "forbidden");
+
+    // A profile of the administrator stays overridden.
+    for (name, value) in [("nested", "true"), ("flat", "false")] {
+        one.post("/1.0/profiles", json!({"name": name, "config": {"security.nesting": value}}))?;
+    }
+    tenant.init("c3", json!({"profiles": ["default", "nested", "flat"]}))?;
+    tenant.patch("/1.0/profiles/nested", memory())?;
+    rejected(tenant.patch("/1.0/profiles/flat", config("security.nesting", "")), "forbidden");
+
+    one.init("root", config("security.privileged", "true"))?;
+    rejected(tenant.patch("/1.0/instances/root", memory()), "Privileged containers are forbidden");
+    Ok(())
+}
+
+#[test]
 fn restricted_clients_cannot_take_addresses_and_interfaces_of_other_projects() -> Outcome {
     let [one] = network_rows::without_tasks()?;
     network_rows::add(&one, "lan", "bridge", "ipv4.address=10.0.0.1/24");

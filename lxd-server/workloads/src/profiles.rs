@@ -18,7 +18,7 @@ use lxd_resources::model::projects::{self, Place};
 use lxd_resources::model::protect;
 use lxd_resources::model::users::{check_unused, users};
 use serde::{Deserialize, Serialize};
-use shared_api::config::restrictions::Subject;
+use shared_api::config::restrictions::{Former, Subject};
 use shared_api::config::usable::{self, Changes};
 use shared_api::config::{self, Devices, Map, device, instance};
 use shared_api::name::ProfileName;
@@ -225,7 +225,8 @@ async fn insert(db: &Database, place: Place<'_>, id: i64, request: ProfilesPost)
         check_values(&profile.config, &profile.devices)?;
         protect::check_names(tx, &profile.config)?;
         placement::check_name(tx, &home.name, &profile.config)?;
-        check_restrictions(&Policy::of(tx, place.who, &home.name)?, profile, &profile.config)
+        let nothing = Former { config: &Map::new(), devices: &Devices::new() };
+        check_restrictions(&Policy::of(tx, place.who, &home.name)?, nothing, profile)
             .map_err(|error| error.prefix("Failed checking if profile creation allowed"))?;
         let inserted = profiles::insert(tx, home.id, id, profile);
         inserted.map_err(|error| {
@@ -276,7 +277,8 @@ async fn change(
         check_values(&keys, &devices)?;
         protect::check_names(tx, &keys)?;
         placement::check_name(tx, &home.name, &keys)?;
-        check_restrictions(&Policy::of(tx, place.who, &home.name)?, &profile, &keys)
+        let former = Former { config: &old.config, devices: &old.devices };
+        check_restrictions(&Policy::of(tx, place.who, &home.name)?, former, &profile)
             .map_err(|error| error.prefix("Failed checking if profile update allowed"))?;
         profiles::update(tx, home.id, device_id, &profile)?;
         instances::follow_profile(tx, home.id, &old, &profile)?;
@@ -322,11 +324,12 @@ async fn restore(db: &Database, changed: &Changed, reason: Error) -> Result<()> 
     .await
 }
 
-/// Checks a profile against the restrictions of its project. `changed` are the keys that the request sets.
-fn check_restrictions(policy: &Policy, profile: &profiles::Profile, changed: &Map) -> Result<()> {
-    let subject = Subject::Profile(&profile.name);
-    policy.check(|rules| rules.check(subject, &profile.config, &profile.devices))?;
-    policy.check(|rules| rules.check_schedule(subject, changed))
+/// Checks the changes of a profile against the restrictions of its project.
+fn check_restrictions(policy: &Policy, former: Former<'_>, new: &profiles::Profile) -> Result<()> {
+    let subject = Subject::Profile(&new.name);
+    policy.check(|rules| rules.check_change(subject, former, &new.config, &new.devices))?;
+    policy
+        .check(|rules| rules.check_schedule(subject, &usable::changed(former.config, &new.config)))
 }
 
 /// Returns whether instances of projects that a client may not see use a profile.

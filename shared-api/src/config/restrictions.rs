@@ -16,6 +16,7 @@ use super::keys::{Key, key, matches};
 use super::nic::has_vlans;
 use super::project::is_restricted;
 use super::project_networks::{SUBNETS, UPLINKS, ZONES, subnets};
+use super::usable::changed;
 use super::{Devices, Effective, Map, Schedule, idmap, placement, protect};
 
 /// The key that applies the restrictions to all clients.
@@ -76,11 +77,12 @@ pub const KEYS: &[Key] = &[
 
 /// The key of instances that gives a container its own host IDs.
 const ISOLATED: &str = "security.idmap.isolated";
+const PRIVILEGED: &str = "security.privileged";
 
 /// Boolean-like keys of instances with the project keys that forbid them.
 const SWITCHES: &[(&str, &str, &str)] = &[
     ("security.nesting", NESTING, "Container nesting is forbidden"),
-    ("security.privileged", PRIVILEGE, "Privileged containers are forbidden"),
+    (PRIVILEGED, PRIVILEGE, "Privileged containers are forbidden"),
     ("security.syscalls.intercept.bpf", INTERCEPTION, NO_INTERCEPTION),
     ("security.syscalls.intercept.bpf.devices", INTERCEPTION, NO_INTERCEPTION),
     ("security.syscalls.intercept.mknod", INTERCEPTION, NO_INTERCEPTION),
@@ -164,6 +166,13 @@ pub struct Restrictions<'a> {
     pub logical_networks: &'a [String],
 }
 
+/// The keys and devices that an instance or a profile has in its project before a change.
+#[derive(Clone, Copy, Debug)]
+pub struct Former<'a> {
+    pub config: &'a Map,
+    pub devices: &'a Devices,
+}
+
 /// The error for a forbidden key or device, in LXD's words.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
@@ -194,6 +203,26 @@ impl Restrictions<'_> {
         devices: &Devices,
     ) -> Result<(), Violation> {
         self.violations(subject, config, devices).into_iter().next().map_or(Ok(()), Err)
+    }
+
+    /// Like [`Self::check`], but accepts the keys and devices of `former`, which an administrator may have set.
+    ///
+    /// A privileged container is always rejected, because many harmless keys would then act as root of the host.
+    pub fn check_change(
+        &self,
+        subject: Subject<'_>,
+        former: Former<'_>,
+        config: &Map,
+        devices: &Devices,
+    ) -> Result<(), Violation> {
+        let mut keys = changed(former.config, config);
+        keys.extend(config.get(PRIVILEGED).map(|value| (PRIVILEGED.to_owned(), value.clone())));
+        // The absence of this key can be a violation, too.
+        if former.config.get(ISOLATED) == config.get(ISOLATED) {
+            keys.insert(ISOLATED.to_owned(), "true".to_owned());
+        }
+
+        self.check(subject, &keys, &changed(former.devices, devices))
     }
 
     /// Returns all keys and devices that the project forbids.

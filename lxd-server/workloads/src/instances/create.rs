@@ -31,7 +31,7 @@ use lxd_resources::model::projects::{self, Place};
 use lxd_resources::model::root_disk;
 use lxd_resources::pools::{self, mounted_pool, no_pool};
 use shared_api::architecture::Architecture;
-use shared_api::config::restrictions::Subject;
+use shared_api::config::restrictions::{Former, Subject};
 use shared_api::config::{Devices, Map, device, effect, instance};
 use shared_api::instances::InstanceKind;
 use shared_api::instances::InstancesPost;
@@ -283,6 +283,19 @@ pub(super) fn check_rules(
     policy.check(|rules| rules.check(Subject::instance(kind, name), config, devices))
 }
 
+/// Like [`check_rules`], for an instance that had these keys and devices in its project.
+pub(super) fn check_changed_rules(
+    policy: &Policy,
+    former: Former<'_>,
+    changed: &expand::Expanded,
+) -> Result<()> {
+    let expand::Expanded { row, config, devices, .. } = changed;
+    effect::check(row.kind, config, devices).map_err(Error::invalid)?;
+
+    let subject = Subject::instance(row.kind, &row.name);
+    policy.check(|rules| rules.check_change(subject, former, config, devices))
+}
+
 /// Checks a changed instance. Returns the pool that its root disk asks for.
 pub(super) fn check_change(
     tx: &mut Tx<'_>,
@@ -306,14 +319,22 @@ pub(super) fn check_settings(
     grants::check_profiles(tx, who, row)?;
     grants::check(tx, who, &row.project, Some(row.id), devices)?;
     let pool = check_devices(tx, &row.project, row.id, devices)?;
-    check_rules(&Policy::of(tx, who, &row.project)?, row.kind, &row.name, config, devices)?;
+
+    let policy = Policy::of(tx, who, &row.project)?;
+    let former = expand::by_id(tx, row.id)?;
+    let stays = former.row.project == row.project;
+    if stays {
+        let former = Former { config: &former.config, devices: &former.devices };
+        check_changed_rules(&policy, former, changed)?;
+    } else {
+        check_rules(&policy, row.kind, &row.name, config, devices)?;
+    }
 
     let holder = addresses::Recipient::of(changed);
     addresses::check_fixed(tx, &holder, devices)?;
 
     // The same devices can name other networks in another project.
-    let former = expand::by_id(tx, row.id)?;
-    let kept = if former.row.project == row.project { former.devices } else { Devices::new() };
+    let kept = if stays { former.devices } else { Devices::new() };
     identities::check_foreign(tx, who, &holder, &kept, devices).map(|()| pool)
 }
 

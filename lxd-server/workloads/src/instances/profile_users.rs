@@ -17,6 +17,7 @@ use lxd_resources::model::locks::instance_lock;
 use lxd_resources::model::policy::Policy;
 use lxd_resources::model::projects;
 use lxd_resources::model::root_disk::{self, RootDisk};
+use shared_api::config::restrictions::Former;
 use shared_api::config::usable::{self, Changes};
 use shared_api::config::{Devices, device};
 use shared_api::paths;
@@ -104,7 +105,8 @@ pub fn check_profile(
                 check_size(former, new, one).map_err(|error| blame(error, one))?;
                 check_devices(tx, &mut pools, one).map_err(|error| blame(error, one))?;
             }
-            check_config(&policy, one, &changed).map_err(|error| blame(error, one))?;
+            check_config(&policy, [former, new], one, &changed)
+                .map_err(|error| blame(error, one))?;
             if has_other_devices && !addresses::are_complete(&one.row.config, &one.devices) {
                 incomplete.push(one);
             }
@@ -233,9 +235,25 @@ fn check_size(former: &Profile, new: &Profile, one: &Expanded) -> Result<()> {
 }
 
 /// Checks the keys of an instance together with its devices. `changed` has the new devices of the profile.
-fn check_config(policy: &Policy, one: &Expanded, changed: &Devices) -> Result<()> {
+fn check_config(
+    policy: &Policy,
+    [former, new]: [&Profile; 2],
+    one: &Expanded,
+    changed: &Devices,
+) -> Result<()> {
     let Expanded { row, config, devices, .. } = one;
-    create::check_rules(policy, row.kind, &row.name, config, devices)?;
+
+    // A removed key or device can uncover that of an earlier profile, so it counts as changed.
+    let mut kept_config = config.clone();
+    kept_config.retain(|key, _| former.config.get(key) == new.config.get(key));
+    let mut kept_devices = devices.clone();
+    kept_devices.retain(|name, _| former.devices.get(name) == new.devices.get(name));
+
+    create::check_changed_rules(
+        policy,
+        Former { config: &kept_config, devices: &kept_devices },
+        one,
+    )?;
     usable::check_together(row.kind, config, devices, changed).map_err(Error::invalid)
 }
 
