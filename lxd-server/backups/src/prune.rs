@@ -112,9 +112,11 @@ fn rules(tx: &mut Tx<'_>, target: &str) -> Result<BTreeMap<i64, Rules>> {
     let mut all = schedule::settings(tx, instances, volumes)?;
     all.retain(|one| one.backups.target == target);
 
-    let database = Settings::of(&targets::find(tx, target)?.config).database_keep;
-    let all = all.into_iter().map(|one| (one.item.object(), one.backups.keep));
-    Ok(all.chain([(Item::Database.object(), database)]).collect())
+    let Settings { database_keep, keep_minimum, .. } =
+        Settings::of(&targets::find(tx, target)?.config);
+    let all =
+        all.into_iter().map(|one| (one.item.object(), one.backups.keep.at_least(&keep_minimum)));
+    Ok(all.chain([(Item::Database.object(), database_keep)]).collect())
 }
 
 /// Deletes snapshots from the repository. Their data remains until [`free`].

@@ -38,7 +38,7 @@ const ACCESSORS: [&str; 14] = [
     "target.rs",
 ];
 /// The files of shared-api with constants for the names of keys.
-const CONSTANTS: [&str; 14] = [
+const CONSTANTS: [&str; 15] = [
     "../instances/identity.rs",
     "acme.rs",
     "encryption.rs",
@@ -52,6 +52,7 @@ const CONSTANTS: [&str; 14] = [
     "protect.rs",
     "replicas.rs",
     "server.rs",
+    "target.rs",
     "ovn.rs",
 ];
 /// Keys that the code reads by a pattern: guests receive all keys of cloud-init, and Ceph's begin with the driver.

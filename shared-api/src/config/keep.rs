@@ -40,6 +40,20 @@ impl Rules {
         self.0.is_empty()
     }
 
+    /// Returns rules that also keep the copies which `minimum` keeps. An empty minimum keeps none.
+    #[must_use]
+    pub fn at_least(mut self, minimum: &Self) -> Self {
+        if self.is_empty() {
+            return self;
+        }
+
+        for (period, count) in &minimum.0 {
+            let own = self.0.entry(*period).or_default();
+            *own = (*own).max(*count);
+        }
+        self
+    }
+
     /// Returns for each of these times, which can have any order, whether its copy stays. Empty rules keep all copies, and
     /// all rules keep the newest.
     pub fn keeps(&self, times: &[Timestamp], zone: &TimeZone) -> Vec<bool> {

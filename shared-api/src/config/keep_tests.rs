@@ -109,3 +109,17 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn a_minimum_only_adds_copies() {
+    for (own, minimum, expected) in [
+        ("last=1,daily=9", "daily=7,monthly=2", "last=1,daily=9,monthly=2"),
+        ("last=1", "last=100", "last=100"),
+        ("last=1", "", "last=1"),
+        ("", "daily=7", ""),
+    ] {
+        let [own, minimum, expected] =
+            [own, minimum, expected].map(|text| text.parse::<Rules>().unwrap());
+        assert_eq!(own.at_least(&minimum), expected);
+    }
+}

@@ -6,6 +6,7 @@ use super::keys::{Key, check_options, key, row};
 use super::{Effective, Invalid, Map, Schedule, keep, schedule, setting};
 use crate::size;
 
+const KEEP_MINIMUM: &str = "keep.minimum";
 const JOBS_MAX: usize = 64;
 /// restic divides the data by the first byte of the names of its files.
 const PARTS_MAX: u32 = 256;
@@ -25,6 +26,7 @@ pub const KEYS: &[Key] = &[
         Text(schedule::check),
         "Times of backups of the database",
     ),
+    key(KEEP_MINIMUM, Text(keep::check), "", "Scheduled backups to keep in spite of backups.keep"),
     row(setting::target::LIMITS_DOWNLOAD, Size, "Bytes per second that each restore reads"),
     row(setting::target::LIMITS_JOBS, Text(jobs), "Backups and tests that a member runs at once"),
     row(setting::target::LIMITS_UPLOAD, Size, "Bytes per second that a member writes"),
@@ -48,6 +50,8 @@ pub struct Settings {
     /// Bytes per second.
     pub download: Option<u64>,
     pub jobs: usize,
+    /// The rules that apply to each instance and volume in addition to its own.
+    pub keep_minimum: keep::Rules,
     /// Bytes per second for each of the jobs.
     pub upload: Option<u64>,
     pub prune_schedule: Schedule,
@@ -67,6 +71,7 @@ impl Settings {
             database_schedule: config.parsed(setting::target::DATABASE_SCHEDULE),
             download: rate(setting::target::LIMITS_DOWNLOAD),
             jobs,
+            keep_minimum: config.get(KEEP_MINIMUM).parse().unwrap_or_default(),
             upload: rate(setting::target::LIMITS_UPLOAD).map(|rate| rate.div_ceil(jobs as u64)),
             prune_schedule: config.parsed(setting::target::PRUNE_SCHEDULE),
             region: config.get("s3.region").to_owned(),

@@ -78,7 +78,10 @@ fn a_moved_volume_keeps_its_backups_its_status_and_its_keep_rules() -> Result<()
 
     pass_time(&scene, 0)?;
     run_due(&scene, &[0])?;
-    run("lxc backup prune offsite")?;
+    run("lxc backup target set offsite keep.minimum=last=2; lxc backup prune offsite")?;
+    ensure!(scene.backups(0, "data")?.len() == 1, "the minimum of the target was ignored");
+
+    run("lxc backup target unset offsite keep.minimum; lxc backup prune offsite")?;
     ensure!(scene.backups(0, "data")?.is_empty() && scene.backups(0, "moved")?.len() == 1);
     scene.finish()
 }
