@@ -8,7 +8,9 @@ use host::restic::{self, Repository};
 use lxd_member::context::Context;
 use lxd_member::db::tables::backup_records::{self, Damage, Key, Run};
 use lxd_member::db::tables::backup_targets::{self as table, Target};
+use lxd_member::db::tables::projects;
 use lxd_member::error::{Error, Kind, Result};
+use lxd_resources::model::member::cluster_id;
 use shared_api::backups::Backup;
 use shared_api::config::target::Settings;
 use std::path::PathBuf;
@@ -67,6 +69,12 @@ impl Access {
         let damage = self.damage(ctx).await?.unwrap_or_default();
 
         let mut entries = Vec::from_iter(found.into_iter().filter_map(Entry::parse));
+        let projects = ctx.db.read(projects::list).await?;
+        let cluster = cluster_id(ctx);
+        for entry in entries.iter_mut().filter(|entry| entry.backup.cluster == cluster) {
+            entry.follow_project(&projects);
+        }
+
         for Entry { backup, run, is_unchecked, .. } in &mut entries {
             let mark = flaws.get(run.as_str());
             // A restored database also has the marks of runs that succeeded after it was saved.

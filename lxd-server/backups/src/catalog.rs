@@ -1,12 +1,13 @@
 //! The tags that describe backups, and the listing, which reads nothing else from the repository.
 
 use super::access::Access;
-use super::lineage::Lineage;
+use super::lineage::{Existing, Lineage};
+use base::id::ProjectId;
 use host::restic::Snapshot;
-use lxd_member::access::{Action, Caller, Entity};
+use lxd_member::access::{Action, Caller, EntityType, Object};
 use lxd_member::context::Context;
 use lxd_member::db::Tx;
-use lxd_member::db::tables::projects as project_table;
+use lxd_member::db::tables::projects::{self as project_table, Project};
 use lxd_member::error::{Error, Result};
 use lxd_resources::model::projects;
 use shared_api::backups::{Backup, Kind, Subject};
@@ -32,6 +33,10 @@ pub(super) struct Entry {
     pub run: String,
     /// Whether that run is known not to have recorded its checks.
     pub is_unchecked: bool,
+    /// The id of its project in the cluster that has written it. Backups of earlier releases have none.
+    pub project_id: Option<ProjectId>,
+    /// Whether that project was deleted. A later one with its name may belong to other clients.
+    pub is_orphan: bool,
 }
 
 impl Entry {
@@ -45,9 +50,11 @@ impl Entry {
             return tags;
         }
 
+        let project_id = self.project_id.map(|id| id.to_string()).unwrap_or_default();
         let values = [
             ("type", subject.kind.name()),
             ("project", &subject.project),
+            ("project-id", &project_id),
             ("pool", &subject.pool),
             ("name", &subject.name),
             ("member", location),
@@ -96,7 +103,36 @@ impl Entry {
 
         let mounts = tags.iter().filter_map(|tag| tag.strip_prefix(MOUNT)?.split_once('='));
         let mounts = mounts.map(|(path, key)| (unescape(path), unescape(key))).collect();
-        Some(Self { backup, mounts, is_partial, run: get("run"), is_unchecked: false })
+        let project_id = get("project-id").parse().ok().map(ProjectId::new);
+        Some(Self { backup, mounts, is_partial, run: get("run"), project_id, ..Self::default() })
+    }
+
+    /// Gives a backup of this cluster the present name of its project.
+    pub(super) fn follow_project(&mut self, projects: &[Project]) {
+        let Some(id) = self.project_id else { return };
+        match projects.iter().find(|project| project.id == id) {
+            Some(project) => self.backup.subject.project.clone_from(&project.name),
+            None => self.is_orphan = true,
+        }
+    }
+
+    /// Returns the object whose permissions apply. A backup contains profiles and volumes of the project of its time.
+    pub(super) fn scope(&self) -> Object {
+        match self.backup.subject.kind {
+            Kind::Instance | Kind::Volume if !self.is_orphan => {
+                Object::global(EntityType::Project, &self.backup.subject.project)
+            }
+            _ => Object::server(),
+        }
+    }
+
+    /// Returns whether a caller may see the backup in lists. Permissions on its object count while that has the same project.
+    fn is_listed(&self, who: &Caller, lineage: &Lineage) -> bool {
+        let scope = self.scope();
+        let owner = lineage.owner(&self.backup).map(Existing::object);
+        let owner = owner.filter(|owner| !self.is_orphan && scope.contains(owner));
+        who.may(Action::Observe, &scope)
+            || owner.is_some_and(|owner| who.may(Action::ManageBackups, &owner))
     }
 }
 
@@ -112,10 +148,12 @@ pub async fn list(
     target: &str,
     project: Option<&str>,
 ) -> Result<Vec<Backup>> {
-    let mut all = Access::open(ctx, target).await?.backups(ctx).await?;
-    all.retain(|backup| who.may(Action::Observe, entity(backup)));
+    let mut entries = Access::open(ctx, target).await?.entries(ctx, &[]).await?;
+    let lineage = ctx.db.read(Lineage::read).await?;
+    entries.retain(|entry| !entry.is_partial && entry.is_listed(who, &lineage));
 
-    let lineage = visible_lineage(ctx, who).await?;
+    let mut all = Vec::from_iter(entries.into_iter().map(|entry| entry.backup));
+    let lineage = lineage.visible_to(who);
     for backup in &mut all {
         let current = lineage.owner(backup).map(|owner| owner.subject.clone());
         backup.current = current.filter(|current| *current != backup.subject);
@@ -132,13 +170,6 @@ pub async fn list(
     Ok(all)
 }
 
-/// Returns the objects that a caller may see. One in another project counts as deleted.
-pub(super) async fn visible_lineage(ctx: &Context, who: &Caller) -> Result<Lineage> {
-    let mut lineage = ctx.db.read(Lineage::read).await?;
-    lineage.existing.retain(|_, one| who.sees(&one.subject.project));
-    Ok(lineage)
-}
-
 /// Returns the only backup whose id begins with a text.
 pub(super) fn by_id(mut all: Vec<Entry>, id: &str) -> Result<Option<Entry>> {
     all.retain(|entry| !entry.is_partial && entry.backup.id.starts_with(id));
@@ -152,14 +183,6 @@ pub(super) fn by_id(mut all: Vec<Entry>, id: &str) -> Result<Option<Entry>> {
 pub(super) fn newest<'a>(all: impl IntoIterator<Item = &'a Entry>) -> Option<&'a Entry> {
     // The last of several equal elements is the maximum.
     all.into_iter().max_by_key(|entry| !entry.is_unchecked)
-}
-
-/// Returns the entity whose permissions apply to a backup, which contains profiles and volumes of the project of its time.
-pub(super) fn entity(backup: &Backup) -> Entity<'_> {
-    match backup.subject.kind {
-        Kind::Database => Entity::Server,
-        Kind::Instance | Kind::Volume => Entity::Project(&backup.subject.project),
-    }
 }
 
 /// Returns the project with the volumes of a project, which may only exist in backups.
@@ -189,6 +212,7 @@ mod tests {
         new.backup.cluster = "one".into();
         new.backup.scheduled = true;
         new.run = "lxd-one-1-2-3".into();
+        new.project_id = Some(ProjectId::new(9));
         new.mounts.insert("/srv/a,b=c".into(), "local/x=y".into());
         let tags = new.tags();
         let time = new.backup.created_at;

@@ -49,10 +49,8 @@ pub(super) async fn select(
     }
 
     let mut all = access.entries(ctx, &[]).await?;
-    all.retain(|entry| {
-        !entry.is_partial && who.may(Action::Operate, catalog::entity(&entry.backup))
-    });
-    let lineage = catalog::visible_lineage(ctx, who).await?;
+    all.retain(|entry| !entry.is_partial && who.may(Action::Operate, &entry.scope()));
+    let lineage = ctx.db.read(Lineage::read).await?.visible_to(who);
     Choice::new(&selector, &lineage, &cluster_id(ctx), replaced).among(all)
 }
 

@@ -4,15 +4,15 @@ use super::catalog::Entry;
 use super::dependencies;
 use super::manifest::{INSTANCE, Manifest, SavedVolume};
 use base::clock;
-use base::id::{InstanceId, TemporaryId, VolumeId};
+use base::id::{InstanceId, ProjectId, TemporaryId, VolumeId};
 use host::restic::Tree;
 use host::storage::Pool;
 use host::storage::volumes::{self, Outgoing};
 use lxd_member::context::Context;
 use lxd_member::db::Tx;
-use lxd_member::db::tables::backup_heirs;
 use lxd_member::db::tables::instances::Instance;
 use lxd_member::db::tables::volumes::{self as table, Volume};
+use lxd_member::db::tables::{backup_heirs, projects};
 use lxd_member::error::{Error, Result};
 use lxd_member::jobs::{Locked, Object};
 use lxd_member::volume_names::instance_volume;
@@ -44,6 +44,8 @@ pub(super) enum Item {
 pub(super) struct Contents {
     pub manifest: Manifest,
     pub mounts: Map,
+    /// The id of the project of the instance or volume.
+    pub project: Option<ProjectId>,
     /// The instances that can change the files.
     pub users: Vec<InstanceId>,
     sources: Vec<Source>,
@@ -203,6 +205,7 @@ impl Contents {
         Ok(Self {
             manifest: Manifest { objects, ..Manifest::default() },
             mounts: Map::new(),
+            project: projects::id(tx, &item.subject().project)?,
             users: Vec::from_iter(users),
             sources: Vec::new(),
             customs,

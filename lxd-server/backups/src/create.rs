@@ -224,6 +224,7 @@ impl Writer<'_> {
     fn entry(&self, contents: &Contents) -> Entry {
         Entry {
             mounts: contents.mounts.clone(),
+            project_id: contents.project,
             run: self.access.run_name().to_owned(),
             ..self.item.entry(self.ctx, self.is_scheduled)
         }

@@ -1,11 +1,11 @@
 //! Single files and directories of backups.
 
 use super::access::Access;
-use super::catalog::{self, Entry};
+use super::catalog::Entry;
 use super::manifest::{DATABASE, INSTANCE, volume_tree};
 use super::{check, choice};
 use futures::stream::{BoxStream, StreamExt, TryStreamExt};
-use lxd_member::access::{Action, Caller, Permit};
+use lxd_member::access::{Action, Caller, Object, Permit};
 use lxd_member::context::Context;
 use lxd_member::error::{Error, ErrorContext, Kind as ErrorKind, Result};
 use shared_api::backups::{Backup, File, FileKind, FilesPost, Kind};
@@ -29,6 +29,8 @@ pub struct Downloaded {
 struct Located {
     access: Access,
     backup: Backup,
+    /// The object whose permissions apply to the backup.
+    scope: Object,
     /// The path in the instance or volume.
     named: PathBuf,
     /// The path in the snapshot.
@@ -62,7 +64,7 @@ pub async fn download(
     request: &FilesPost,
 ) -> Result<Downloaded> {
     let located = Located::find(ctx, who, target, request).await?;
-    let Located { access, backup, named, stored } = &located;
+    let Located { access, backup, scope, named, stored } = &located;
 
     // Both processes need most of their time to open the repository, so they start together.
     let mut data = located.dump(ctx);
@@ -86,7 +88,7 @@ pub async fn download(
         }
     }
 
-    let permit = Permit::new(who, Action::Operate, catalog::entity(backup));
+    let permit = Permit::new(who, Action::Operate, scope);
     Ok(Downloaded { file, source: backup.clone(), permit, data })
 }
 
@@ -102,7 +104,7 @@ impl Located {
 
         let named = absolute(&request.path);
         let stored = stored_path(&entry, &named).display().to_string();
-        Ok(Self { access, backup: entry.backup, named, stored })
+        Ok(Self { access, scope: entry.scope(), backup: entry.backup, named, stored })
     }
 
     /// Starts the download of the path. Damage that it meets is recorded.

@@ -6,12 +6,13 @@
 use super::contents::Item;
 use base::id::VolumeId;
 use jiff::Timestamp;
+use lxd_member::access::{Caller, Object};
 use lxd_member::db::Tx;
 use lxd_member::db::tables::backup_heirs::{self, Heir};
 use lxd_member::db::tables::instances::{self, State};
 use lxd_member::db::tables::volumes::{self, Kind};
 use lxd_member::error::Result;
-use shared_api::backups::{Backup, Subject};
+use shared_api::backups::{self, Backup, Subject};
 use std::collections::BTreeMap;
 
 /// An existing instance or custom volume.
@@ -26,6 +27,17 @@ pub(super) struct Existing {
 pub(super) struct Lineage {
     pub existing: BTreeMap<VolumeId, Existing>,
     pub heirs: BTreeMap<VolumeId, Heir>,
+}
+
+impl Existing {
+    /// Returns the object on which permissions are granted.
+    pub(super) fn object(&self) -> Object {
+        let Subject { kind, project, pool, name } = &self.subject;
+        match kind {
+            backups::Kind::Volume => Object::volume(project, pool, name).at(&self.member),
+            _ => Object::instance(project, name),
+        }
+    }
 }
 
 impl Lineage {
@@ -45,6 +57,12 @@ impl Lineage {
         }
 
         Ok(Self { existing, heirs: backup_heirs::list(tx)? })
+    }
+
+    /// Returns the objects that a caller may see. One in another project counts as deleted.
+    pub(super) fn visible_to(mut self, who: &Caller) -> Self {
+        self.existing.retain(|_, one| who.sees(&one.subject.project));
+        self
     }
 
     /// Returns the latest id of the object of a backup.

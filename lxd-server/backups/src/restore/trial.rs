@@ -92,13 +92,12 @@ fn newest(tx: &mut Tx<'_>, row: &Instance, all: &[Entry]) -> Result<Backup> {
     let lineage = Lineage::read(tx)?;
     let clients = clients_of(tx, &row.project)?;
 
-    let readable = all.iter().filter(|Entry { backup, is_partial, .. }| {
-        !is_partial
-            && lineage.identity(backup) == row.id.volume()
-            && (backup.subject.project == row.project
-                || clients
-                    .iter()
-                    .all(|rights| rights.allow(Action::Operate, &project(&backup.subject.project))))
+    let readable = all.iter().filter(|entry| {
+        let scope = entry.scope();
+        !entry.is_partial
+            && lineage.identity(&entry.backup) == row.id.volume()
+            && (scope == project(&row.project)
+                || clients.iter().all(|rights| rights.allow(Action::Operate, &scope)))
     });
     let found = catalog::newest(readable).map(|entry| entry.backup.clone());
     found.ok_or_else(|| Error::not_found("This instance has no backup in the target"))

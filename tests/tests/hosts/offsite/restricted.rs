@@ -46,6 +46,47 @@ fn restricted_clients_only_see_and_restore_their_projects() -> Result<()> {
 }
 
 #[test]
+fn backups_stay_with_their_project_when_another_one_takes_its_name() -> Result<()> {
+    let scene = Scene::form("namesakes", 1, Driver::Dir)?;
+    let create = "lxc project create p -c features.images=false -c features.profiles=false";
+    let save = "lxc init busybox own --project p; lxc backup create offsite own --project p";
+    let delete = "lxc delete own --project p";
+    scene.run(0, &format!("{create}; {save}; {delete}; lxc project rename p renamed"))?;
+    scene.run(0, &format!("{create}; {save}; {delete}; lxc project delete p; {create}"))?;
+
+    let host = scene.host(0);
+    ensure!(get(host, "/backups?all-projects=true")?.metadata()? == json!([]));
+    for backup in Api::of(host)
+        .get(&format!("{TARGET}/backups?all-projects=true"))?
+        .as_array()
+        .into_iter()
+        .flatten()
+    {
+        let source = json!({"type": "instance", "id": backup["id"]});
+        let reply = post(host, "/files?project=p", json!({"source": source, "path": "/"}))?;
+        ensure!(reply.status == 404, "{reply:?}");
+    }
+    scene.run(0, "lxc backup restore offsite own --project renamed")?;
+
+    // A permission on an instance only shows its backups.
+    let listed = scene.run(
+        0,
+        &format!(
+            "lxc init busybox other --project p; lxc backup create offsite other --project p
+            {save}; lxc auth group create team; lxc auth identity create bearer/ci --group team
+            lxc auth group permission add team instance own can_manage_backups project=p
+            curl -fks -H \"Authorization: Bearer $(lxc auth identity token issue bearer/ci)\" \\
+                https://10.0.0.1:8443{TARGET}/backups?project=p"
+        ),
+    )?;
+    ensure!(
+        listed.matches("\"name\":\"own\"").count() == 1 && !listed.contains("\"name\":\"other\""),
+        "{listed}"
+    );
+    scene.finish()
+}
+
+#[test]
 fn a_download_ends_with_the_right_to_the_project_of_its_backup() -> Result<()> {
     let scene = Scene::form("revoked", 1, Driver::Dir)?;
     scene.run(
