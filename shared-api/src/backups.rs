@@ -271,6 +271,16 @@ pub struct Plan {
     pub steps: Vec<Step>,
     /// The objects that are left out or changed, with the reasons.
     pub notes: Vec<String>,
+    /// Those notes that name an object which is in the backups and cannot be restored.
+    pub missing: Vec<String>,
+}
+
+impl Plan {
+    /// Records that the cluster will be incomplete.
+    pub fn note_missing(&mut self, note: String) {
+        self.notes.push(note.clone());
+        self.missing.push(note);
+    }
 }
 
 /// The requests for one object, which a client sends in order.

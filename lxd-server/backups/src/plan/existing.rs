@@ -1,6 +1,7 @@
 //! Objects that exist here and in the backups. Only unused or pristine ones receive the settings that they lack.
 
 use super::planner::{Planner, Site, label};
+use super::subnets;
 use crate::dependencies;
 use lxd_member::db::inventory::{Kind, Object};
 use lxd_resources::model::objects;
@@ -13,6 +14,10 @@ const FEATURES: &str = "features.";
 pub(super) fn merge(planner: &Planner<'_>, present: &Object, saved: &Object) -> Object {
     if objects::is_placeholder(present) {
         return saved.clone();
+    }
+
+    if present.kind == Kind::Network {
+        return subnets::restore(planner, present, saved);
     }
 
     let mut merged = present.clone();

@@ -12,6 +12,7 @@ mod projects;
 mod restores;
 mod settings;
 mod source;
+mod subnets;
 #[cfg(test)]
 mod tests;
 
@@ -56,7 +57,7 @@ pub async fn plan(ctx: &Context, target: &str, cluster: Option<&str>) -> Result<
     }
 
     let chosen = source::choose(&backups, &database, &mut plan.notes);
-    let mut saved = read(&access, chosen, &mut plan.notes).await;
+    let mut saved = read(&access, chosen, &mut plan).await;
     for volume in saved.iter_mut().flat_map(|one| &mut one.manifest.volumes) {
         volume.id = latest(volume.id);
     }
@@ -85,7 +86,7 @@ fn complete(plan: Plan, database: &Database, saved: &[Saved], site: &Site) -> Pl
 }
 
 /// Reads the manifests. A damaged backup does not prevent the restore of the others.
-async fn read(access: &Access, chosen: Vec<Chosen>, notes: &mut Vec<String>) -> Vec<Saved> {
+async fn read(access: &Access, chosen: Vec<Chosen>, plan: &mut Plan) -> Vec<Saved> {
     let read = |chosen: Chosen| async move { (access.manifest(&chosen.backup).await, chosen) };
     let results: Vec<_> = stream::iter(chosen).map(read).buffered(PARALLEL_READS).collect().await;
 
@@ -93,7 +94,7 @@ async fn read(access: &Access, chosen: Vec<Chosen>, notes: &mut Vec<String>) -> 
     for (result, Chosen { backup, last }) in results {
         match result {
             Ok(manifest) => saved.push(Saved { backup, last, manifest }),
-            Err(error) => notes.push(format!(
+            Err(error) => plan.note_missing(format!(
                 "Left out {}, because its backup cannot be read: {}",
                 planner::label(&last.object),
                 error.chain()

@@ -87,7 +87,7 @@ impl<'a> Planner<'a> {
 
     pub(super) fn leave_out(&mut self, object: &Object, reason: &str) {
         self.left_out.insert(object.id());
-        self.note(format!("Left out {}: {reason}", label(object)));
+        self.plan.note_missing(format!("Left out {}: {reason}", label(object)));
     }
 
     /// Returns the reason why the networks of this site would reject some devices in a project.

@@ -44,15 +44,20 @@ pub(super) async fn apply(repository: &Repository, plan: &Plan) -> anyhow::Resul
         ui.note(format_args!("[{number}/{total}] {}", step.description))?;
         failures.record(ui, step.description.clone(), take(repository, step).await)?;
     }
-    for note in &plan.notes {
+    for note in plan.notes.iter().filter(|note| !plan.missing.contains(note)) {
         ui.diagnose(format_args!("Note: {note}\n"))?;
     }
-    failures.check("steps").map_err(|error| ErrorWithHint {
-        text: error.to_string(),
-        hint: "Remove the causes and run the command again. It skips the objects that exist."
-            .to_owned(),
-    })?;
-    Ok(ui.note(if total == 0 { NOTHING } else { "All steps succeeded" })?)
+
+    let mut errors = Vec::from_iter(failures.check("steps").err().map(|error| error.to_string()));
+    if !plan.missing.is_empty() {
+        errors.push(format!("The restore is incomplete:\n  {}", plan.missing.join("\n  ")));
+    }
+    if errors.is_empty() {
+        return Ok(ui.note(if total == 0 { NOTHING } else { "All steps succeeded" })?);
+    }
+
+    let hint = "Remove the causes and run the command again. It skips the objects that exist.";
+    Err(ErrorWithHint { text: errors.join("\n"), hint: hint.to_owned() }.into())
 }
 
 /// Sends the requests of a step up to the first one that fails.

@@ -153,13 +153,13 @@ fn another_instance_with_the_same_name_is_reported() {
 }
 
 #[test]
-fn an_address_outside_the_present_network_is_reported() {
+fn an_address_outside_a_network_in_use_is_reported() {
     let mut repository = Repository::new([]);
     let devices =
         parse(json!({"eth0": {"type": "nic", "network": "lxdbr0", "ipv4.address": "10.1.0.7"}}));
     repository.save(&Object { devices, ..instance(1, "web", "a") }, &[]);
-    let other = bridge("lxdbr0", "10.9.0.1/24");
-    let plan = repository.plan(&site(&["a"], initial().into_iter().chain([other])));
+    let present = [bridge("lxdbr0", "10.9.0.1/24"), instance(2, "other", "a")];
+    let plan = repository.plan(&site(&["a"], initial().into_iter().chain(present)));
     assert_eq!(plan.steps, []);
     assert_eq!(
         notes(&plan)[0],

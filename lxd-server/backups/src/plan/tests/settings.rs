@@ -118,6 +118,37 @@ fn a_network_without_a_known_parent_is_left_out_with_its_users() {
 }
 
 #[test]
+fn an_unused_bridge_gets_its_former_subnet() {
+    let forward = object(Kind::Forward, "192.0.2.1", json!({"parent": "lxdbr0"}));
+    let fixed = json!({"eth0": {"type": "nic", "network": "lxdbr0", "ipv4.address": "10.1.0.7"}});
+    let web = Object { devices: parse(fixed), ..instance(1, "web", "a") };
+    let mut repository = Repository::new([forward]);
+    repository.save(&web, &[]);
+    repository.save_database(&[&web]);
+
+    let plan = |other: Option<Object>| {
+        let present = initial().into_iter().chain([bridge("lxdbr0", "10.9.0.1/24")]).chain(other);
+        repository.plan(&site(&["a"], present))
+    };
+    let complete = plan(None);
+    let expected = [
+        "Complete network lxdbr0",
+        "Create network forward lxdbr0/192.0.2.1",
+        "Restore and start instance web from b0 on a",
+    ];
+    assert_eq!(steps(&complete), expected);
+    assert_eq!(body(&complete, 0)["config"]["ipv4.address"], "10.1.0.1/24");
+    assert_eq!(json!(complete)["missing"], json!([]));
+
+    for obstacle in [instance(2, "other", "a"), bridge("lan", "10.0.0.1/8")] {
+        let incomplete = plan(Some(obstacle));
+        assert_eq!(steps(&incomplete), [""; 0]);
+        assert_eq!(json!(incomplete)["missing"], json!(incomplete.notes[1..]));
+        assert!(incomplete.notes[1].contains("192.0.2.1") && incomplete.notes[2].contains("web"));
+    }
+}
+
+#[test]
 fn settings_of_the_former_site_are_adapted() {
     let config = json!({"acme.domain": "old.test", "core.proxy_http": "http://old", "images.auto_update_interval": "1", "later.key": "1"});
     let forward = |network: &str| {
