@@ -17,7 +17,7 @@ use crate::http::owner::{Arrival, Choice, Owner};
 use crate::http::respond::{Accepted, Created, Empty, Sync, Tagged, listing};
 use crate::http::revocation;
 use crate::http::routing::{Router, Scope, delete, get, post, put};
-use lxd_backups::{Downloaded, Handover, targets};
+use lxd_backups::{Downloaded, Handover, Identities, targets};
 use lxd_member::access::{Action, Caller};
 use lxd_member::context::Context;
 use lxd_member::error::Result;
@@ -219,7 +219,9 @@ async fn plan(
     Path(name): Path<String>,
     query: Query,
 ) -> Result<Sync<Plan>> {
-    lxd_backups::plan(&ctx, &name, query.get("cluster")).await.map(Sync)
+    let identities =
+        if query.is_set("identities") { Identities::Restore } else { Identities::List };
+    lxd_backups::plan(&ctx, &name, query.get("cluster"), identities).await.map(Sync)
 }
 
 async fn list_files(

@@ -38,7 +38,12 @@ const OBJECTS: &str = "
         echo $name | lxc exec $name --project shop tee /name
     done
     lxc config set web boot.autostart.priority=5 backups.target=former --project shop
-    lxc storage volume create local loose --target node3";
+    lxc storage volume create local loose --target node3
+    lxc network set lxdbr0 ipv4.address=10.78.0.1/24
+    lxc config device add web eth1 nic network=lxdbr0 ipv4.address=10.78.0.7 --project shop
+    lxc auth group create ops; lxc auth identity create bearer/ci --group ops
+    lxc auth group permission add ops instance web user project=shop
+    lxc auth identity-provider-group create staff; lxc auth identity-provider-group group add staff ops";
 
 /// Saves everything. Only the last backup of `app` has the final contents of the shared volume.
 const BACKUPS: &str = "
@@ -66,7 +71,7 @@ fn a_smaller_cluster_restores_everything_from_the_repository() -> Result<()> {
     let host = &rack.hosts[3];
     let other = &rack.hosts[4];
     offsite::add_target(host, "offsite", &url, "")?;
-    host.sh("lxc backup create offsite --database; lxc backup restore offsite --all")?;
+    host.sh("lxc backup create offsite --database; lxc backup restore offsite --all --identities")?;
 
     for name in ["web", "app"] {
         let files = host.sh(&format!("lxc exec {name} --project shop cat /name /srv/phase"))?;
@@ -84,12 +89,19 @@ fn a_smaller_cluster_restores_everything_from_the_repository() -> Result<()> {
         ("/1.0/notification-targets/chat", "projects", "shop"),
         ("/1.0/placement-groups/apart", "policy", "spread"),
         ("/1.0/networks/shopnet/forwards/10.0.0.50", "floating", "true"),
+        ("/1.0/networks/lxdbr0", "ipv4.address", "10.78.0.1/24"),
         ("/1.0/networks/shopnet", "security.acls", "open"),
         ("/1.0/networks/shopnet/forwards/192.0.2.7", "target_address", "10.77.0.7"),
     ] {
         let found = api.get(url)?;
         ensure!(found["config"][key] == value, "{url}: {found}");
     }
+    let group = host.sh("lxc auth group show ops")?;
+    ensure!(
+        ["instances/web", "staff", "bearer"].iter().all(|part| group.contains(part)),
+        "{group}"
+    );
+
     let plan = api.get("/1.0/backup-targets/offsite/plan")?;
     ensure!(plan["steps"] == json!([]), "{plan}");
     rack.finish()

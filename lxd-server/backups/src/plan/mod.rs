@@ -13,8 +13,11 @@ mod restores;
 mod settings;
 mod source;
 mod subnets;
+mod teams;
 #[cfg(test)]
 mod tests;
+
+pub use teams::Identities;
 
 use super::access::Access;
 use base::id::VolumeId;
@@ -35,7 +38,12 @@ use std::collections::BTreeMap;
 const PARALLEL_READS: usize = 4;
 
 /// Returns the requests that restore everything that a cluster has saved in a target and that is missing here.
-pub async fn plan(ctx: &Context, target: &str, cluster: Option<&str>) -> Result<Plan> {
+pub async fn plan(
+    ctx: &Context,
+    target: &str,
+    cluster: Option<&str>,
+    identities: Identities,
+) -> Result<Plan> {
     let access = Access::open(ctx, target).await?;
     let mut backups = access.backups(ctx).await?;
 
@@ -62,18 +70,25 @@ pub async fn plan(ctx: &Context, target: &str, cluster: Option<&str>) -> Result<
         volume.id = latest(volume.id);
     }
 
-    Ok(complete(plan, &database, &saved, &site(ctx, target).await?))
+    Ok(complete(plan, &database, &saved, &site(ctx, target).await?, identities))
 }
 
 /// Adds the steps to a plan.
-fn complete(plan: Plan, database: &Database, saved: &[Saved], site: &Site) -> Plan {
+fn complete(
+    plan: Plan,
+    database: &Database,
+    saved: &[Saved],
+    site: &Site,
+    identities: Identities,
+) -> Plan {
     let mut planner = Planner::new(site, plan);
     let objects = source::objects(database, saved);
     pools::restore(&mut planner, &objects);
 
     // Clients are only trusted again when their projects have their limits.
+    let all = objects.values().filter(|object| !teams::KINDS.contains(&object.kind));
     let (certificates, others): (Vec<_>, Vec<_>) =
-        objects.values().partition(|object| object.kind == Kind::Certificate);
+        all.partition(|object| object.kind == Kind::Certificate);
     settings::restore(&mut planner, others);
 
     let mut data = Data::new(&mut planner, database, saved);
@@ -82,6 +97,7 @@ fn complete(plan: Plan, database: &Database, saved: &[Saved], site: &Site) -> Pl
 
     projects::confine(&mut planner, &objects, &data);
     settings::restore(&mut planner, certificates);
+    teams::restore(&mut planner, &objects, &data, identities);
     planner.plan
 }
 

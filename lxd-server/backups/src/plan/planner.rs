@@ -138,6 +138,9 @@ pub(super) fn label(object: &Object) -> String {
         Kind::PlacementGroup => "placement group",
         Kind::Profile => "profile",
         Kind::Instance => "instance",
+        Kind::AuthGroup => "group",
+        Kind::ProviderGroup => "identity provider group",
+        Kind::Identity => "identity",
         Kind::Unknown => "object",
     };
 

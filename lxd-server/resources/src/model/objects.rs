@@ -3,6 +3,7 @@
 use lxd_member::db::inventory::{Kind, Object, Objects, State};
 use lxd_member::error::{Error, Result};
 use serde_json::{Value, json};
+use shared_api::auth::AuthMethod;
 use shared_api::backups::PlannedRequest;
 use shared_api::cluster::WITNESS;
 use shared_api::config::acl::Selector;
@@ -136,6 +137,11 @@ pub fn urls(object: &Object) -> [String; 2] {
         Kind::PlacementGroup => [paths::PLACEMENT_GROUPS.into(), paths::placement_group(name)],
         Kind::Profile => [paths::PROFILES.into(), paths::profile(name)],
         Kind::Instance => [paths::INSTANCES.into(), paths::instance(name)],
+        Kind::AuthGroup => [paths::AUTH_GROUPS.into(), paths::auth_group(name)],
+        Kind::ProviderGroup => [paths::PROVIDER_GROUPS.into(), paths::provider_group(name)],
+        Kind::Identity => {
+            [format!("{}/{parent}", paths::IDENTITIES), paths::identity(parent, name)]
+        }
     };
     // An instance may have moved.
     let target = if *kind == Kind::Instance || member == "none" { "" } else { member };
@@ -179,6 +185,9 @@ fn own_requests(object: &Object, present: &Objects) -> Result<Vec<PlannedRequest
         }
         (Kind::Instance | Kind::Volume, None) => {
             Err(Error::invalid("It no longer exists, and the backup does not contain its files"))
+        }
+        (Kind::Identity, None) if object.parent == AuthMethod::Oidc.name() => {
+            Err(Error::invalid("Only its next login can create it"))
         }
         (Kind::Network, _) if is_pending && is_logical(object) => {
             Ok(vec![create_logical(object, present)])

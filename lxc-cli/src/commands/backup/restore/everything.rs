@@ -12,9 +12,8 @@ use crate::ui::Ui;
 
 const NOTHING: &str = "Nothing to restore";
 
-pub(super) async fn plan(repository: &Repository, cluster: Option<&str>) -> anyhow::Result<Plan> {
-    let path = paths::of_target(paths::TARGET_PLAN, &repository.name);
-    let url = paths::with_query(&path, cluster.map(|id| ("cluster", id)).as_slice());
+pub(super) async fn plan(repository: &Repository, query: &[(&str, &str)]) -> anyhow::Result<Plan> {
+    let url = paths::with_query(&paths::of_target(paths::TARGET_PLAN, &repository.name), query);
     let _progress = repository.ui.progress("Reading the backups");
     // Unlike `get`, this accepts no plan from an outdated database.
     Ok(repository.client.get_tagged(&url).await?.value)

@@ -56,6 +56,9 @@ pub(crate) struct Arguments {
     /// With --all, only print the steps
     #[arg(long)]
     dry_run: bool,
+    /// With --all, also restore the identities of "lxc auth", whose certificates are then trusted again
+    #[arg(long)]
+    identities: bool,
 }
 
 /// The options for a restored instance or volume.
@@ -82,16 +85,19 @@ struct Placement {
 }
 
 pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<()> {
-    let Arguments { target, moment, dry_run, .. } = arguments;
+    let Arguments { target, moment, dry_run, identities, .. } = arguments;
     if arguments.all {
         let repository = target.connect(ctx).await?;
-        let plan = everything::plan(&repository, moment.cluster.as_deref()).await?;
+        let mut query = Vec::from_iter(moment.cluster.as_deref().map(|id| ("cluster", id)));
+        query.extend(identities.then_some(("identities", "1")));
+        let plan = everything::plan(&repository, &query).await?;
         return match dry_run {
             true => everything::print(ctx.ui, &plan),
             false => everything::apply(&repository, &plan).await,
         };
     }
     ensure!(!dry_run, "--dry-run only applies to --all");
+    ensure!(!identities, "--identities only applies to --all");
     if let Some(destination) = arguments.database {
         let repository = target.connect(ctx).await?;
         let source = moment.select(&repository.client, selection::database()).await?;

@@ -2,7 +2,9 @@
 
 mod data;
 mod settings;
+mod teams;
 
+use super::Identities;
 use super::planner::Site;
 use super::source::{self, Chosen, Database, Saved};
 use crate::dependencies;
@@ -81,6 +83,10 @@ impl Repository {
     }
 
     fn plan(&self, site: &Site) -> Plan {
+        self.plan_with(site, Identities::List)
+    }
+
+    fn plan_with(&self, site: &Site, identities: Identities) -> Plan {
         let backups = Vec::from_iter(self.backups.iter().map(|(backup, _)| backup.clone()));
         let manifest = |backup: &Backup| {
             self.backups.iter().find(|(known, _)| known == backup).unwrap().1.clone()
@@ -91,7 +97,7 @@ impl Repository {
         let mut plan = Plan::default();
         let chosen = source::choose(&backups, &database, &mut plan.notes).into_iter();
         let read = |Chosen { backup, last }| Saved { manifest: manifest(&backup), backup, last };
-        super::complete(plan, &database, &Vec::from_iter(chosen.map(read)), site)
+        super::complete(plan, &database, &Vec::from_iter(chosen.map(read)), site, identities)
     }
 }
 

@@ -7,6 +7,8 @@
 mod queries;
 
 use super::Tx;
+use super::tables::permissions;
+use crate::access::Grant;
 use crate::error::{Error, ErrorContext, Result};
 use replicated_sqlite::{Connection, OpenOptions};
 use serde::{Deserialize, Serialize};
@@ -53,6 +55,10 @@ pub enum Kind {
     PlacementGroup,
     Profile,
     Instance,
+    /// A group with permissions, which can name objects of all kinds.
+    AuthGroup,
+    ProviderGroup,
+    Identity,
     /// A kind that a later release has written.
     #[serde(other)]
     Unknown,
@@ -75,12 +81,12 @@ pub enum State {
 #[serde(default)]
 pub struct Object {
     pub kind: Kind,
-    /// The id of an instance or volume, which a rename keeps. In LXD, only the ids of networks are read.
+    /// The id of an instance, a volume or a group with permissions, which a rename keeps. In LXD, only the ids of networks are read.
     pub row: i64,
     pub name: String,
     /// Empty for the networks and ACLs of the default project, and for their contents.
     pub project: String,
-    /// The storage pool, network or zone that contains it.
+    /// The storage pool, network or zone that contains it, or the authentication method of an identity.
     pub parent: String,
     /// The member that owns it.
     pub member: String,
@@ -176,6 +182,9 @@ impl Kind {
             Self::PlacementGroup => "placement_groups",
             Self::Profile => "profiles",
             Self::Instance => "instances",
+            Self::AuthGroup => "auth_groups",
+            Self::ProviderGroup => "identity_provider_groups",
+            Self::Identity => "identities",
             Self::Unknown => "unknown",
         }
     }
@@ -233,7 +242,7 @@ pub fn read_dump(dump: &str, schema: Schema) -> Result<Vec<Object>> {
 fn run(tx: &mut Tx<'_>, queries: Vec<queries::Query>) -> Result<Vec<Object>> {
     let tables = tx.fetch_all(sqlx::query_scalar("SELECT name FROM sqlite_schema"));
     let tables: Vec<String> = tables.context("read the schema")?;
-    let mut objects = Vec::new();
+    let mut objects = Vec::<Object>::new();
     for query in queries {
         // LXD and older backups lack some kinds.
         if !tables.iter().any(|table| table == query.table) {
@@ -246,6 +255,12 @@ fn run(tx: &mut Tx<'_>, queries: Vec<queries::Query>) -> Result<Vec<Object>> {
             objects.push(Object { kind: query.kind, ..object });
         }
     }
+
+    for group in objects.iter_mut().filter(|object| object.kind == Kind::AuthGroup) {
+        let grants = permissions::of_groups(tx, &[group.row].into())?;
+        group.fields["permissions"] = json!(Vec::from_iter(grants.iter().map(Grant::permission)));
+    }
+
     objects.sort_by_cached_key(|object| (object.stage(), object.id()));
     Ok(objects)
 }

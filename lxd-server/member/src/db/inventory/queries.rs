@@ -24,6 +24,7 @@ pub(super) struct Query {
 pub(super) fn all(schema: Schema) -> Vec<Query> {
     let mut all = vec![instances(schema), volumes(schema), notification_targets()];
     all.extend(cluster());
+    all.extend(teams());
     all.extend(networks(schema));
     all.extend(network_contents(schema));
     all
@@ -79,6 +80,26 @@ fn cluster() -> [Query; 10] {
             &[&named(&[]), PROJECT, "'config', json(config)"],
         ),
         Query::new(Kind::Profile, "profiles", &[&named(&[]), PROJECT, &profile]),
+    ]
+}
+
+/// Returns the queries for groups, without their permissions, and for identities, without pending ones.
+fn teams() -> [Query; 3] {
+    let groups = |links, from| names("auth_groups", links, "group_id", from, "name");
+    let mapping = format!(
+        "'name', name, 'fields', json_object('groups', {})",
+        groups("identity_provider_mappings", "provider_group_id")
+    );
+    let identity = format!(
+        "'parent', method, 'name', iif(method = 'oidc', identifier, name),
+            'fields', json_object('certificate', certificate, 'groups', {})",
+        groups("identities_auth_groups", "identity_id")
+    );
+    [
+        Query::new(Kind::AuthGroup, "auth_groups", &[&named(&[]), "'row', o.id"]),
+        Query::new(Kind::ProviderGroup, "identity_provider_groups", &[&mapping]),
+        Query::new(Kind::Identity, "identities", &[&identity])
+            .only("method <> 'tls' OR certificate <> ''"),
     ]
 }
 
