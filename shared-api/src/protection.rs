@@ -228,13 +228,13 @@ pub struct FailoverPost {
 pub struct PlannedFailover {
     pub project: String,
     pub name: String,
-    /// The name of the new member. It is empty if the instance stays down.
+    /// The name of the new member. It is empty if the instance stays on its member.
     pub target: String,
     /// Whether the instance starts there. A stopped instance only changes its member.
     pub starts: bool,
     /// The age of the replica in seconds.
     pub loss: u64,
-    /// The reason why the instance stays down, or empty.
+    /// The reason why the instance stays down, or empty. With a target, its start there has failed.
     pub reason: String,
     /// The reason why the instance may not start or work on its new member, or empty. It does not prevent the failover.
     #[serde(default, skip_serializing_if = "String::is_empty")]

@@ -14,7 +14,7 @@ use crate::http::owner::Owner;
 use crate::http::respond::{Accepted, Empty, Sync};
 use crate::http::routing::{Router, Scope, get, post};
 use lxd_control::protection::failover::suspension;
-use lxd_control::protection::{self, Answer, Delivery, Selection, Takeover};
+use lxd_control::protection::{self, Answer, Delivery, Selection, Taken, Takeover};
 use lxd_member::access::{Action, Caller};
 use lxd_member::context::Context;
 use lxd_member::error::{Error, Result};
@@ -92,8 +92,11 @@ async fn renew(State(ctx): State<Context>) -> Result<Sync<Duration>> {
     lease::confirm(&ctx).await.map(Sync)
 }
 
-async fn take_over(State(ctx): State<Context>, Body(request): Body<Takeover>) -> Result<Empty> {
-    protection::take_over(&ctx, request).await.map(|()| Empty)
+async fn take_over(
+    State(ctx): State<Context>,
+    Body(request): Body<Takeover>,
+) -> Result<Sync<Taken>> {
+    protection::take_over(&ctx, request).await.map(Sync)
 }
 
 async fn surrender(

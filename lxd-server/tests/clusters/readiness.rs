@@ -139,3 +139,19 @@ fn the_instances_of_a_member_share_the_memory_of_their_holder() -> Outcome {
     assert_not_ready(&one, "It would not start on \"node2\": The host rejects limits.memory");
     Ok(())
 }
+
+#[test]
+fn a_failed_start_is_the_outcome_of_its_failover() -> Outcome {
+    let [one, two, three] = cluster()?;
+    one.on("node1").launch("web", replicated(1, "manual"))?;
+    wait_until_ready(&three, "web");
+
+    two.containers.set_fault(Some(Fault::Start));
+    let ended = three.post(FAILOVER, json!({"instance": "web", "force": true}))?;
+    let outcome = &ended["metadata"]["plan"][0];
+    assert_eq!(json!([outcome["target"], outcome["starts"]]), json!(["node2", false]), "{ended}");
+    let reason = outcome["reason"].as_str().unwrap();
+    assert!(reason.contains("does not start there") && reason.contains("a fault"), "{reason}");
+    assert_eq!(three.places(), "web Stopped node2");
+    Ok(())
+}

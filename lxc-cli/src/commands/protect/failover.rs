@@ -73,12 +73,12 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
         None => FailoverPost { instance: name, force, ..FailoverPost::default() },
     };
     let outcome = fail_over(ctx, &client, &request).await?;
-    for one in outcome.iter().filter(|one| !stays_down(one)) {
+    for one in outcome.iter().filter(|one| !one.target.is_empty()) {
         let PlannedFailover { name, target, starts, loss, .. } = one;
         let verb = if *starts && one.problem.is_empty() { "started on" } else { "moved to" };
         let loss = describe_loss(*loss);
         ctx.ui.note(format_args!("Instance {name} {verb} {target} (loss: {loss})"))?;
-        if !one.problem.is_empty() {
+        if !one.problem.is_empty() && !stays_down(one) {
             ctx.ui.remark(format_args!(
                 "Check its state. The plan had this warning: {}",
                 one.problem

@@ -13,7 +13,7 @@ pub use failover::automatic::{Supervisor, note_renewal};
 pub use failover::clones::ClonedVolumes;
 pub use failover::former_owner::{Delivery, Salvage, accept_delivery};
 pub use failover::guarding::{Guarding, hand_over, suspend};
-pub use failover::new_owner::{ActivatedReplica, Takeover, take_over};
+pub use failover::new_owner::{ActivatedReplica, Taken, Takeover, take_over};
 pub use failover::voluntary::{DiskFailures, surrender};
 pub use failover::{Request, Selection, dry_run, fail_over};
 pub use plan::host_facts::{Answer, answer};

@@ -1,7 +1,7 @@
 //! The takeover of an instance in remote pools. The new owner cuts the former host off from the volumes, and clones them.
 
 use super::guarding::set_mark;
-use super::new_owner::{Takeover, announce, job_locks, prepare_start};
+use super::new_owner::{Taken, Takeover, announce, job_locks, prepare_start};
 use super::owner_change::Handover;
 use super::point_contents::Arrival;
 use base::id::{InstanceId, MemberId};
@@ -33,7 +33,7 @@ struct Arriving {
 
 impl Takeover {
     /// Takes over an instance in remote pools, and starts it if it ran.
-    pub(crate) async fn run_remote(self, ctx: &Context) -> Result<()> {
+    pub(crate) async fn run_remote(self, ctx: &Context) -> Result<Taken> {
         let _locked = ctx.jobs.lock([instance_lock(self.instance)]).await;
         let scope = ctx.db.read(|tx| self.check_owner(tx)).await?;
 

@@ -32,7 +32,7 @@ use lxd_resources::networks::floating;
 use lxd_workloads::replicas::lease;
 use lxd_workloads::replicas::scope::{self, Scope};
 use lxd_workloads::replicas::terms::Terms;
-use new_owner::{Proof, Takeover, take_over};
+use new_owner::{Proof, Taken, Takeover, take_over};
 use replicated_sqlite::leases::{ExpiredFence, LEASE};
 use serde::{Deserialize, Serialize};
 use shared_api::config::{Effective, setting};
@@ -294,7 +294,7 @@ pub(crate) async fn take(
     // takeover requires that the instance is still on the former owner.
     for target in &step.targets {
         match ask(ctx, target.node, Takeover { instance, proof, is_automatic }).await {
-            Ok(()) => {
+            Ok(taken) => {
                 let mut outcome = step.show(Some(target));
                 let stored = ctx.db.read(|tx| failovers::of_instance(tx, instance)).await;
                 if let Some(stored) = stored.ok().and_then(|mut all| all.pop()) {
@@ -302,7 +302,10 @@ pub(crate) async fn take(
                     outcome.lacks = stored.summary.lacks;
                 }
 
-                tokio::time::sleep(delay(step)).await;
+                match taken.failure(&target.name) {
+                    Some(reason) => outcome = PlannedFailover { starts: false, reason, ..outcome },
+                    None => tokio::time::sleep(delay(step)).await,
+                }
                 return outcome;
             }
             Err(error) => {
@@ -317,14 +320,14 @@ pub(crate) async fn take(
 }
 
 /// Asks the member `node` to take over.
-pub(crate) async fn ask(ctx: &Context, node: MemberId, request: Takeover) -> Result<()> {
+pub(crate) async fn ask(ctx: &Context, node: MemberId, request: Takeover) -> Result<Taken> {
     if node == ctx.node.id() {
         return take_over(ctx, request).await;
     }
 
     let member = lookup::existing(ctx, node).await?;
     tokio::select! {
-        taken = member.remote.work(paths::INTERNAL_FAILOVER, &request) => taken,
+        taken = member.remote.compute(paths::INTERNAL_FAILOVER, &request) => taken,
         () = lookup::silent(ctx, member.id) => Err(member.remote.lost()),
     }
 }

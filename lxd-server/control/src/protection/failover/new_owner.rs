@@ -19,7 +19,7 @@ use lxd_member::jobs::{Job, Object, Undo};
 use lxd_resources::model::locks::{data_lock, instance_lock, name_lock, place_lock};
 use lxd_resources::model::names::instance_url;
 use lxd_workloads::data::claims;
-use lxd_workloads::instances as app_instances;
+use lxd_workloads::instances::{self as app_instances, outages};
 use lxd_workloads::replicas::activation::Activation;
 use lxd_workloads::replicas::mirror::tails;
 use lxd_workloads::replicas::scope::{self, Scope};
@@ -50,6 +50,22 @@ pub(crate) enum Proof {
     Revoked { node: MemberId, version: i64 },
 }
 
+/// The answer of a member that has become the owner. Earlier releases send no fields.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Taken {
+    /// The reason why the instance has not started, although it ran before.
+    pub(crate) failed_start: Option<String>,
+}
+
+impl Taken {
+    /// Describes the failed start, if there was one.
+    pub(crate) fn failure(&self, member: &str) -> Option<String> {
+        let reason = self.failed_start.as_ref()?;
+        Some(format!("It has moved to \"{member}\", but does not start there: {reason}"))
+    }
+}
+
 /// A takeover from a replica, as its first write has planned it.
 struct Attempt {
     scope: Scope,
@@ -59,7 +75,7 @@ struct Attempt {
 }
 
 /// Takes over an instance from its replica or from remote pools, and starts it if it ran. That continues if the future is dropped.
-pub async fn take_over(ctx: &Context, request: Takeover) -> Result<()> {
+pub async fn take_over(ctx: &Context, request: Takeover) -> Result<Taken> {
     if !*ctx.ready.borrow() {
         return Err(Error::unavailable("Storage and networks have not been started yet"));
     }
@@ -70,7 +86,7 @@ pub async fn take_over(ctx: &Context, request: Takeover) -> Result<()> {
 }
 
 impl Takeover {
-    async fn run(self, ctx: &Context) -> Result<()> {
+    async fn run(self, ctx: &Context) -> Result<Taken> {
         let id = self.instance;
         let node = ctx.node.id();
         if ctx.db.read(|tx| self.check_owner(tx)).await?.is_remote {
@@ -200,7 +216,7 @@ pub(crate) async fn prepare_start(ctx: &Context, scope: &Scope) -> Result<()> {
 }
 
 /// Reports a completed takeover, and starts the instance if it ran.
-pub(crate) async fn announce(ctx: &Context, scope: &Scope, failover: Failover) -> Result<()> {
+pub(crate) async fn announce(ctx: &Context, scope: &Scope, failover: Failover) -> Result<Taken> {
     let row = &scope.instance.row;
     let protection::Failover { from, to, loss, problem, lacks, .. } = failover.summary;
     tracing::warn!(instance = row.name, from, loss, ?lacks, "An instance has failed over");
@@ -213,11 +229,17 @@ pub(crate) async fn announce(ctx: &Context, scope: &Scope, failover: Failover) -
     let source = instance_url(&row.project, &row.name);
     ctx.events.lifecycle_in(&row.project, "instance-failed-over", source, &Caller::Daemon, context);
 
-    if ctx.local.is_running(row.id).await? {
-        let arrived = ctx.db.read_local(|tx| scope::by_id(tx, row.id)).await?;
-        app_instances::start_unattended(ctx, &arrived.instance).await;
+    if !ctx.local.is_running(row.id).await? {
+        return Ok(Taken::default());
     }
-    Ok(())
+
+    let arrived = ctx.db.read_local(|tx| scope::by_id(tx, row.id)).await?;
+    let has_started = app_instances::start_unattended(ctx, &arrived.instance).await;
+
+    // A guarded instance that waits for the lease has no outage.
+    let without_lease = || "The member has no lease yet".to_owned();
+    let reason = || outages::reasons(ctx).remove(&row.id).unwrap_or_else(without_lease);
+    Ok(Taken { failed_start: (!has_started).then(reason) })
 }
 
 /// The volumes that a takeover has created from the replica. They become the replica again unless it is complete.

@@ -11,6 +11,7 @@ use lxd_member::db::Tx;
 use lxd_member::db::tables::instances;
 use lxd_member::error::{Error, Result};
 use lxd_member::peers::lookup;
+use lxd_resources::model::member;
 use lxd_resources::model::policy::Policy;
 use lxd_resources::model::projects::Place;
 use lxd_resources::owned::{self, Candidate, Candidates, Needs};
@@ -57,7 +58,10 @@ impl StrandedInstance {
         }
 
         let other = owned::place_instance(ctx, place, target, &needs(&self.0)).await?;
-        let node = other.map_or(ctx.node.id(), |member| member.id);
+        let (node, receiver) = match other {
+            Some(other) => (other.id, other.name),
+            None => (ctx.node.id(), member::own(ctx).await?.name),
+        };
         if node == row.node {
             return Err(Error::invalid(
                 "Target must be different than instance's current location",
@@ -76,7 +80,8 @@ impl StrandedInstance {
         ctx.operations.clone().spawn(task, move |_| async move {
             // `fence` waits for the end of the lease, and the target checks the proof again in its write.
             let proof = Proof::Fence(fence(&ctx, &owner, LongLease::Reject).await?);
-            ask(&ctx, node, Takeover { instance, proof, is_automatic: false }).await
+            let taken = ask(&ctx, node, Takeover { instance, proof, is_automatic: false }).await?;
+            taken.failure(&receiver).map_or(Ok(()), |text| Err(Error::internal(text)))
         })
     }
 }
