@@ -98,6 +98,9 @@ pub struct Protection {
     pub outage: String,
     /// The reasons why it is not ready, and conditions such as a late round. They do not include the obstacle.
     pub problems: Vec<String>,
+    /// Sentences that name the settings which could prevent its start on another member, and were not checked.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unchecked: Vec<String>,
     /// The reasons why its forwards and floating addresses would not survive the loss of their member.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub forward_problems: Vec<String>,
@@ -136,7 +139,7 @@ impl Protection {
 #[cfg_attr(test, derive(ts_rs::TS))]
 pub enum Readiness {
     Ready,
-    /// No problem is known, but a member has not answered.
+    /// No problem is known, but a member has not answered, or a setting cannot be checked.
     NotChecked,
     #[serde(other)]
     NotReady,

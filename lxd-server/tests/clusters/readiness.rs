@@ -155,3 +155,21 @@ fn a_failed_start_is_the_outcome_of_its_failover() -> Outcome {
     assert_eq!(three.places(), "web Stopped node2");
     Ok(())
 }
+
+#[test]
+fn raw_settings_are_not_checked_and_cause_no_problem() -> Outcome {
+    let [one, two, _three] = cluster()?;
+    one.on("node1").launch("web", replicated(1, "automatic"))?;
+    wait_until_ready(&two, "web");
+    assert!(status(&two, "web")["unchecked"].is_null());
+
+    one.patch(WEB, config("raw.lxc", "lxc.mount.entry = /srv/only-here srv none bind 0 0"))?;
+    let shown = status(&two, "web");
+    let text = "Only a start shows whether \"raw.lxc\" works on another member";
+    assert_eq!(
+        json!([shown["readiness"], shown["problems"], shown["unchecked"]]),
+        json!(["not-checked", [], [text]])
+    );
+    assert_eq!(dry_run(&two)["problem"], text);
+    Ok(())
+}

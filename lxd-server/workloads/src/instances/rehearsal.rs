@@ -15,6 +15,9 @@ use shared_api::config::machine;
 use shared_api::config::usable::Changes;
 use std::collections::HashMap;
 
+/// The keys whose values can name files and features of a host, and are only used by a real start.
+const RAW_KEYS: [&str; 3] = ["raw.apparmor", "raw.lxc", machine::RAW_QEMU];
+
 /// The checks of any number of instances on this host. Facts that they share are only determined once.
 pub struct Rehearsal<'a> {
     ctx: &'a Context,
@@ -48,6 +51,14 @@ impl<'a> Rehearsal<'a> {
 
         let resolved = parents::resolve(ctx, found.clone(), &all.devices).await?;
         ctx.runtime.rehearse(&on_host(ctx, &resolved)?).map_err(|error| host_error(&error))
+    }
+
+    /// Names the settings of an instance that can prevent its start although [`Self::check`] has passed.
+    pub fn unchecked(found: &Expanded) -> Vec<String> {
+        let config = machine::applicable(found.row.kind, &found.config);
+        let keys = RAW_KEYS.iter().filter(|key| device::get(&config, key).is_some());
+        keys.map(|key| format!("Only a start shows whether \"{key}\" works on another member"))
+            .collect()
     }
 
     /// Returns a pool if it works on this member.

@@ -117,7 +117,7 @@ pub async fn dry_run(ctx: &Context, selection: Selection<'_>) -> Result<Vec<Plan
     let Resolved { member, request } = ctx.db.read(|tx| selection.resolve(tx)).await?;
 
     let steps = steps(ctx, member.id, request).await?;
-    Ok(steps.iter().map(|step| step.show(step.targets.first())).collect())
+    Ok(steps.iter().map(Step::preview).collect())
 }
 
 /// Fails over instances of a member. If it responds, only a forced failover includes those whose data it has.

@@ -72,6 +72,15 @@ impl Step {
         self.scope.obstacle.is_none() && self.scope.report.is_some_and(|report| report.is_running)
     }
 
+    /// Returns the expected outcome, with the settings that were not checked unless it has a problem.
+    pub(crate) fn preview(&self) -> PlannedFailover {
+        let mut shown = self.show(self.targets.first());
+        if shown.starts && shown.problem.is_empty() {
+            shown.problem = self.verdict.unchecked.join("; ");
+        }
+        shown
+    }
+
     /// Returns the outcome if `target` takes over now.
     pub(crate) fn show(&self, target: Option<&Successor>) -> PlannedFailover {
         let row = &self.scope.instance.row;

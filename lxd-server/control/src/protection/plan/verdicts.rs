@@ -8,6 +8,7 @@ use lxd_member::context::Context;
 use lxd_member::db::tables::members::Member;
 use lxd_resources::model::placement::{Groups, Ratings};
 use lxd_resources::owned::{self, Needs};
+use lxd_workloads::instances::Rehearsal;
 use lxd_workloads::replicas::scope::Scope;
 use shared_api::protection::{Mode, Readiness};
 use std::cmp::Reverse;
@@ -29,6 +30,8 @@ pub(crate) struct Verdict {
     pub readiness: Option<Readiness>,
     /// The texts contain no times and sizes, so that each is only recorded once.
     pub problems: Vec<String>,
+    /// The settings that no dry run can check. They are not problems, because no remedy exists.
+    pub unchecked: Vec<String>,
     /// The reason why the instance does not run although it should.
     pub outage: Option<String>,
 }
@@ -152,7 +155,7 @@ impl<'a> Outlook<'a> {
             let is_possible = scope.obstacle.is_none();
             problems.extend(is_possible.then(|| step.reason.clone()));
             let readiness = is_possible.then_some(Readiness::NotReady);
-            return Verdict { readiness, problems, outage };
+            return Verdict { readiness, problems, unchecked: Vec::new(), outage };
         };
 
         problems.extend(step.loss_of_quorum.clone());
@@ -161,20 +164,21 @@ impl<'a> Outlook<'a> {
             format!("The replica on \"{}\" lacks the volume \"{volume}\"", best.name)
         }));
 
+        let unchecked = Rehearsal::unchecked(&scope.instance);
         let readiness = match best.forecast {
             _ if !problems.is_empty() => Readiness::NotReady,
-            Forecast::Fine if self.owned(scope).is_some() => Readiness::Ready,
-            Forecast::Fine => {
-                problems.push(unchecked(&scope.instance.row.member));
+            Forecast::Fine if self.owned(scope).is_none() => {
+                problems.push(no_answer(&scope.instance.row.member));
                 Readiness::NotChecked
             }
-            Forecast::Unchecked => Readiness::NotChecked,
+            Forecast::Fine if unchecked.is_empty() => Readiness::Ready,
+            Forecast::Fine | Forecast::Unchecked => Readiness::NotChecked,
             _ => Readiness::NotReady,
         };
 
         let reported = step.targets.iter().filter(|one| one.node == best.node || !one.has_data());
         problems.extend(reported.filter_map(Successor::problem));
-        Verdict { readiness: Some(readiness), problems, outage }
+        Verdict { readiness: Some(readiness), problems, unchecked, outage }
     }
 
     /// Returns the reason why the owner cannot serve an instance now.
@@ -215,7 +219,7 @@ impl Successor {
         let name = &self.name;
         Some(match &self.forecast {
             Forecast::Fine => return None,
-            Forecast::Unchecked => unchecked(name),
+            Forecast::Unchecked => no_answer(name),
             Forecast::Impaired(reason) => format!("It may not work on \"{name}\": {reason}"),
             Forecast::NoStart(reason) => format!("It would not start on \"{name}\": {reason}"),
             Forecast::NoData(reason) => format!("The replica on \"{name}\" is unusable: {reason}"),
@@ -235,7 +239,7 @@ pub(crate) fn is_meant_to_fail_over(scope: &Scope) -> bool {
         || scope.is_remote && scope.settings.failover == Mode::Manual
 }
 
-fn unchecked(member: &str) -> String {
+fn no_answer(member: &str) -> String {
     format!("Not checked on \"{member}\", which is busy or runs an earlier release")
 }
 

@@ -211,6 +211,7 @@ impl View {
             guarded: scope.report.is_some_and(|report| report.is_guarded),
             obstacle: scope.obstacle.clone().filter(|_| scope.is_protected()).unwrap_or_default(),
             readiness: verdict.readiness,
+            unchecked: verdict.unchecked,
             outage: verdict.outage.unwrap_or_default(),
             problems: [verdict.problems, self.problems(scope, &replicas)].concat(),
             replicas,
