@@ -188,7 +188,7 @@ pub struct Failover {
     pub snapshot: String,
     /// Whether the former member has yet to deliver its newer data.
     pub pending: bool,
-    /// The reason why the instance has arrived without an address, or empty.
+    /// The reason why the instance has arrived without an address or outside its cluster groups, or empty.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub problem: String,
     /// The custom volumes that the replica lacked. They were detached, and have stayed on the former member.

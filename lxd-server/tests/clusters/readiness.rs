@@ -173,3 +173,31 @@ fn raw_settings_are_not_checked_and_cause_no_problem() -> Outcome {
     assert_eq!(dry_run(&two)["problem"], text);
     Ok(())
 }
+
+#[test]
+fn replicas_and_failovers_stay_in_the_cluster_groups_of_their_project() -> Outcome {
+    let [one, two, _three] = cluster()?;
+    let set_rack =
+        |members: &[&str]| one.put("/1.0/cluster/groups/rack", json!({"members": members}));
+    one.post("/1.0/cluster/groups", json!({"name": "rack", "members": ["node1", "node2"]}))?;
+    one.on("node1").launch("web", replicated(1, "manual"))?;
+    let keys = json!({"restricted": "true", "restricted.cluster.groups": "rack"});
+    one.patch("/1.0/projects/default", json!({"config": keys}))?;
+    wait_until_ready(&two, "web");
+    assert_eq!(holders(&two, "web"), ["node2"]);
+
+    set_rack(&["node1", "node3"])?;
+    let all = || status(&two, "web")["replicas"].as_array().unwrap().len();
+    wait_until_eq(|| (holders(&two, "web"), all()), (vec!["node3".to_owned()], 1));
+    wait_until_ready(&two, "web");
+
+    // Without another member in the group, the replica stays for a forced failover.
+    set_rack(&["node1"])?;
+    assert_not_ready(&two, "No replica is in the cluster groups of its project");
+    assert_eq!(dry_run(&two)["target"], "");
+
+    one.post(FAILOVER, json!({"instance": "web", "force": true}))?;
+    let problem = "Member \"node3\" is outside the project's \"restricted.cluster.groups\"";
+    assert_eq!(status(&two, "web")["last_failover"]["problem"], problem);
+    Ok(())
+}

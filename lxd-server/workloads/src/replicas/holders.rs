@@ -6,7 +6,6 @@ use base::clock;
 use base::id::{InstanceId, MemberId};
 use base::limits::HOLDER_OFFLINE_MAX;
 use jiff::Timestamp;
-use lxd_member::access::Caller;
 use lxd_member::context::Context;
 use lxd_member::db::Tx;
 use lxd_member::db::tables::instances;
@@ -14,7 +13,6 @@ use lxd_member::db::tables::members::{self, Member, State};
 use lxd_member::db::tables::replicas::{self, Replica};
 use lxd_member::error::Result;
 use lxd_resources::model::placement::{Groups, Misfit, Ratings};
-use lxd_resources::model::policy::Policy;
 use lxd_resources::owned::{Candidates, Needs};
 use std::collections::HashMap;
 
@@ -24,6 +22,8 @@ use std::collections::HashMap;
 struct Offer {
     /// Whether it has a replica, but cannot be expected to receive rounds.
     is_absent: bool,
+    /// Whether it has a replica, but is outside the cluster groups of the project.
+    is_forbidden: bool,
     shares_domain: bool,
     /// Its rating by the placement group of the instance, after a failover.
     misfit: Misfit,
@@ -61,7 +61,7 @@ pub(super) async fn assign(ctx: &Context, scopes: &[Scope]) -> Result<()> {
         for scope in scopes {
             let ratings = &groups.rate(&scope.instance);
             let view = View { scope, members: &members, loads: &loads, ratings, now };
-            let mut offers = view.offers(tx, &candidates)?;
+            let mut offers = view.offers(&candidates);
 
             // The instances of this member fail over together, so the next ones see this one on its holders.
             if let Some(group) = groups.of(&scope.instance) {
@@ -150,13 +150,14 @@ struct View<'a> {
 
 impl View<'_> {
     /// Rates the other members that hold a replica of the instance or could receive one.
-    fn offers(&self, tx: &mut Tx<'_>, candidates: &Candidates) -> Result<Vec<Offer>> {
+    fn offers(&self, candidates: &Candidates) -> Vec<Offer> {
         let Self { scope, members, loads, ratings, now } = *self;
         let instance = &scope.instance;
         let row = &scope.instance.row;
-        let policy = Policy::of(tx, &Caller::Daemon, &row.project)?;
         let needs = Needs::of_instance(instance).without_memory();
-        let able = Vec::from_iter(candidates.able(&needs).filter(|one| one.is_allowed(&policy)));
+        let able = Vec::from_iter(
+            candidates.able(&needs).filter(|one| !scope.forbidden.contains(&one.id)),
+        );
 
         let owner = members.iter().find(|member| member.id == row.node);
         let offer = |member: &Member| {
@@ -179,6 +180,7 @@ impl View<'_> {
 
             (replica.is_some() || is_able).then(|| Offer {
                 is_absent: !is_present || is_occupied || scope.has_remains_on(member.id),
+                is_forbidden: scope.forbidden.contains(&member.id),
                 shares_domain: owner.is_some_and(|one| one.failure_domain == member.failure_domain),
                 misfit: ratings.of(member.id),
                 lacks_data: !has_data,
@@ -189,7 +191,7 @@ impl View<'_> {
             })
         };
 
-        Ok(members.iter().filter(|member| member.id != row.node).filter_map(offer).collect())
+        members.iter().filter(|member| member.id != row.node).filter_map(offer).collect()
     }
 }
 

@@ -4,6 +4,7 @@ use super::remote::RemotePools;
 use crate::volumes::{attached, block_size, capacity};
 use base::id::{InstanceId, MemberId, SnapshotId, VolumeId};
 use jiff::Timestamp;
+use lxd_member::access::Caller;
 use lxd_member::context::Context;
 use lxd_member::db::Tx;
 use lxd_member::db::tables::failovers::{self, Failover};
@@ -14,6 +15,7 @@ use lxd_member::db::tables::volumes::{self as table, Kind, Name, Volume};
 use lxd_member::db::tables::{evacuations, members, snapshots};
 use lxd_member::error::{Error, Result};
 use lxd_resources::model::expand::{self, Expanded};
+use lxd_resources::model::policy::Policy;
 use lxd_resources::model::root_disk::RootDisk;
 use lxd_resources::model::volume_users::{self, User};
 use lxd_resources::model::{cache, protect};
@@ -21,7 +23,7 @@ use lxd_resources::pools;
 use shared_api::config::device;
 use shared_api::config::instance::EVACUATED_FROM;
 use shared_api::config::replicas::{Mode, NO_MIRROR, Settings, tie_to_host};
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
 /// An instance with everything that concerns its protection.
@@ -36,6 +38,8 @@ pub struct Scope {
     pub obstacle: Option<String>,
     /// The node ids of the members that have a volume with the name of one of these, which a takeover would rename.
     pub occupied: Vec<MemberId>,
+    /// The node ids of the members outside the cluster groups to which its project is restricted.
+    pub forbidden: Vec<MemberId>,
     /// Whether all volumes are in remote pools, from which any member can take them over.
     pub is_remote: bool,
     /// Whether the instance is remote, and the cluster lets such instances fail over automatically.
@@ -172,8 +176,14 @@ pub fn of(tx: &mut Tx<'_>, mut rows: Vec<Instance>) -> Result<Vec<Scope>> {
     let is_small = members::schemas(tx)?.len() < members::FAILOVER_MIN;
     let remote = if all.is_empty() { RemotePools::default() } else { RemotePools::read(tx)? };
 
+    let mut forbidden = HashMap::new();
+    for project in BTreeSet::from_iter(all.iter().map(|one| &one.row.project)) {
+        forbidden.insert(project.clone(), forbidden_members(tx, project)?);
+    }
+
     let scope = |(instance, customs): (Expanded, Vec<Volume>)| {
         let mut scope = read(tx, instance, &customs, &users)?;
+        scope.forbidden.clone_from(&forbidden[&scope.instance.row.project]);
         scope.is_remote = remote.contain(&scope.volumes);
         scope.heals = scope.is_remote && remote.heals && !is_small;
         let text = "A failover needs three members, or two members and a witness";
@@ -193,6 +203,18 @@ pub async fn own(ctx: &Context) -> Result<Arc<Vec<Scope>>> {
         Ok(of(tx, rows)?.into_iter().filter(Scope::is_protected).collect())
     });
     own.await
+}
+
+/// Returns the members on which the restrictions of a project allow no instances.
+fn forbidden_members(tx: &mut Tx<'_>, project: &str) -> Result<Vec<MemberId>> {
+    let policy = Policy::of(tx, &Caller::Daemon, project)?;
+    let allows = |groups: &[String]| policy.allows(|rules| rules.check_member(groups).is_ok());
+    if allows(&[]) {
+        return Ok(Vec::new());
+    }
+
+    let others = members::list(tx)?.into_iter().filter(|member| !allows(&member.groups));
+    Ok(others.map(|member| member.id).collect())
 }
 
 fn read(
@@ -233,6 +255,7 @@ fn read(
         volumes,
         obstacle,
         occupied,
+        forbidden: Vec::new(),
         is_remote: false,
         heals: false,
         is_left_behind: instance.row.config.get(EVACUATED_FROM) == Some(&instance.row.member)

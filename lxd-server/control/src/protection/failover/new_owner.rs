@@ -197,6 +197,9 @@ impl Takeover {
         if self.is_automatic && scope.is_synchronous() && !scope.has_all_writes(&usable) {
             return Err(Error::conflict("The replica is stale"));
         }
+        if self.is_automatic && scope.forbidden.contains(&node) {
+            return Err(Error::conflict("The project does not allow this member"));
+        }
         Ok(usable)
     }
 }

@@ -1,7 +1,7 @@
 //! The write that gives an instance and its volumes to the member that takes over.
 
 use super::point_contents::{Arrival, Arriving};
-use crate::protection::plan::seconds_since;
+use crate::protection::plan::{outside_groups, seconds_since};
 use base::clock;
 use base::id::{FailoverId, MemberId, PointId, SnapshotId, VolumeId};
 use jiff::Timestamp;
@@ -60,17 +60,21 @@ impl Handover {
             }
         }
 
+        // The data is worth more than the address and the cluster group, which a later move provides.
+        let to = members::get(tx, self.node)?.context("read this member")?.name;
+        let mut problems =
+            Vec::from_iter(app_instances::shortage_on(tx, &scope.instance, self.node)?);
+        problems.extend(scope.forbidden.contains(&self.node).then(|| outside_groups(&to)));
+
         let taken = replica.and_then(|one| scope.taken(one, self.date));
         let summary = protection::Failover {
             date: self.date,
             from: row.member.clone(),
-            to: members::get(tx, self.node)?.context("read this member")?.name,
+            to,
             loss: taken.map_or(0, |taken| seconds_since(taken, self.date)),
             snapshot: String::new(),
             pending: true,
-            // The data is worth more than the address, which a later move provides.
-            problem: app_instances::shortage_on(tx, &scope.instance, self.node)?
-                .unwrap_or_default(),
+            problem: problems.join(". "),
             lacks: arrival.lacks.clone(),
         };
         let failover = Failover { id: self.id, instance: row.id, node: row.node, summary, remains };

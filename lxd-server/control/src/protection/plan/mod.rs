@@ -14,6 +14,7 @@ use lxd_member::error::Result;
 use lxd_member::peers::lookup;
 use lxd_resources::model::placement::Groups;
 use lxd_workloads::replicas::scope::Scope;
+use shared_api::config::restrictions::GROUPS;
 use shared_api::config::{Effective, setting};
 use shared_api::protection::PlannedFailover;
 use std::cmp::Reverse;
@@ -41,6 +42,8 @@ pub(crate) struct Successor {
     /// The time of its replica, or the largest one if it also has all later writes.
     pub taken: Timestamp,
     pub is_evacuated: bool,
+    /// Whether it is outside the cluster groups of the project, which only a forced failover accepts.
+    pub is_forbidden: bool,
     /// The names of the custom volumes that its replica lacks.
     pub lacks: Vec<String>,
     pub forecast: Forecast,
@@ -145,6 +148,11 @@ pub(crate) async fn present_members(ctx: &Context) -> Result<Vec<Member>> {
     Ok(members)
 }
 
+/// Describes a member that the restrictions of an instance's project do not allow.
+pub(crate) fn outside_groups(member: &str) -> String {
+    format!("Member \"{member}\" is outside the project's \"{GROUPS}\"")
+}
+
 /// Returns the whole seconds between two times, rounded up.
 pub(crate) fn seconds_since(earlier: Timestamp, now: Timestamp) -> u64 {
     u64::try_from(now.duration_since(earlier).as_millis()).unwrap_or(0).div_ceil(1000)
@@ -163,11 +171,14 @@ fn step(scope: Scope, members: &[Member], if_tied: IfTied) -> Step {
             name: member.name.clone(),
             taken: scope.taken(replica, Timestamp::MAX)?,
             is_evacuated: member.state == State::Evacuated,
+            is_forbidden: scope.forbidden.contains(&member.id),
             lacks: scope.lacks(replica),
             forecast: Forecast::Unchecked,
         })
     });
-    let targets = Vec::from_iter(targets);
+    let mut targets = Vec::from_iter(targets);
+    let has_holder = !targets.is_empty();
+    targets.retain(|target| !target.is_forbidden || if_tied == IfTied::Rescue);
 
     let reason = match scope.obstacle.as_deref().filter(|_| if_tied == IfTied::Stay) {
         _ if !scope.is_protected() => "It has no replicas",
@@ -176,7 +187,10 @@ fn step(scope: Scope, members: &[Member], if_tied: IfTied) -> Step {
         None if allowed.is_empty() => {
             "No replica is current, so only a forced failover is possible"
         }
-        None if targets.is_empty() => "No member with a replica responds",
+        None if !has_holder => "No member with a replica responds",
+        None if targets.is_empty() => {
+            "No replica is in the cluster groups of its project, so only a forced failover is possible"
+        }
         None => "",
     };
     let reason = reason.to_owned();

@@ -1,7 +1,7 @@
 //! The conclusions from the answers of the members: the best target of each failover, and the risks that remain.
 
 use super::host_facts::{self, Answer, Forecast, Owned};
-use super::{Step, Successor};
+use super::{Step, Successor, outside_groups};
 use base::id::{InstanceId, MemberId};
 use jiff::{SignedDuration, Timestamp};
 use lxd_member::context::Context;
@@ -178,7 +178,18 @@ impl<'a> Outlook<'a> {
 
         let reported = step.targets.iter().filter(|one| one.node == best.node || !one.has_data());
         problems.extend(reported.filter_map(Successor::problem));
+        problems.extend(self.misplaced_replicas(scope));
         Verdict { readiness: Some(readiness), problems, unchecked, outage }
+    }
+
+    /// Describes the replicas on members that the project does not allow.
+    fn misplaced_replicas(&self, scope: &Scope) -> Vec<String> {
+        let is_misplaced = |member: &&Member| {
+            scope.forbidden.contains(&member.id)
+                && scope.replicas.iter().any(|replica| replica.node == member.id)
+        };
+        let describe = |one: &Member| format!("{}, but holds a replica", outside_groups(&one.name));
+        self.members.iter().filter(is_misplaced).map(describe).collect()
     }
 
     /// Returns the reason why the owner cannot serve an instance now.
@@ -213,17 +224,24 @@ impl<'a> Outlook<'a> {
     }
 }
 
+impl Forecast {
+    /// Describes the forecast of the member `name`, unless it is fine.
+    pub(crate) fn problem(&self, name: &str) -> Option<String> {
+        Some(match self {
+            Self::Fine => return None,
+            Self::Unchecked => no_answer(name),
+            Self::Impaired(reason) => format!("It may not work on \"{name}\": {reason}"),
+            Self::NoStart(reason) => format!("It would not start on \"{name}\": {reason}"),
+            Self::NoData(reason) => format!("The replica on \"{name}\" is unusable: {reason}"),
+        })
+    }
+}
+
 impl Successor {
-    /// Describes the forecast, unless it is fine.
+    /// Returns the reason why this target is not fine.
     pub(crate) fn problem(&self) -> Option<String> {
         let name = &self.name;
-        Some(match &self.forecast {
-            Forecast::Fine => return None,
-            Forecast::Unchecked => no_answer(name),
-            Forecast::Impaired(reason) => format!("It may not work on \"{name}\": {reason}"),
-            Forecast::NoStart(reason) => format!("It would not start on \"{name}\": {reason}"),
-            Forecast::NoData(reason) => format!("The replica on \"{name}\" is unusable: {reason}"),
-        })
+        self.forecast.problem(name).or_else(|| self.is_forbidden.then(|| outside_groups(name)))
     }
 
     fn has_data(&self) -> bool {
@@ -284,6 +302,7 @@ fn rank(
             !target.has_data(),
             lag.unsigned_abs().max(interval),
             target.lacks.len(),
+            target.is_forbidden,
             matches!(target.forecast, Forecast::NoStart(_)),
             matches!(target.forecast, Forecast::Impaired(_)),
             lag,
