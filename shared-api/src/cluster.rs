@@ -258,7 +258,7 @@ pub struct MemberStatePost {
 pub struct EvacuationStep {
     pub name: String,
     pub project: String,
-    /// `migrate`, `stop`, or `none` if the instance stays as it is.
+    /// `migrate`, `stop`, `none` if the instance stays as it is, or `keep-replica` for an instance of another member.
     pub action: String,
     /// The member to which the instance moves, or empty.
     pub target: String,

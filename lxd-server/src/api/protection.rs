@@ -14,7 +14,7 @@ use crate::http::owner::Owner;
 use crate::http::respond::{Accepted, Empty, Sync};
 use crate::http::routing::{Router, Scope, get, post};
 use lxd_control::protection::failover::suspension;
-use lxd_control::protection::{self, Answer, Delivery, Selection, Taken, Takeover};
+use lxd_control::protection::{self, Answer, Delivery, Selection, Taken, Takeover, Transfer};
 use lxd_member::access::{Action, Caller};
 use lxd_member::context::Context;
 use lxd_member::error::{Error, Result};
@@ -130,9 +130,11 @@ async fn accept_delivery(
 
 async fn survey(
     State(ctx): State<Context>,
+    query: Query,
     Body(ids): Body<Vec<InstanceId>>,
 ) -> Result<Sync<Answer>> {
-    protection::answer(&ctx, &ids).await.map(Sync)
+    let transfer = if query.is_set("move") { Transfer::Move } else { Transfer::Failover };
+    protection::answer(&ctx, &ids, transfer).await.map(Sync)
 }
 
 async fn note_renewal(State(ctx): State<Context>, Body(node): Body<MemberId>) -> Empty {

@@ -1,5 +1,6 @@
 //! The plan of an evacuation, the evacuation itself, and the restoration of a member.
 
+use super::replicas::{holders, replicated};
 use super::*;
 use lxd_member::db::tables::instances;
 use lxd_resources::model::locks::instance_lock;
@@ -13,7 +14,7 @@ pub(super) fn change(client: &Client, member: &str, action: &str, mode: &str) ->
 pub(super) fn plan(client: &Client, member: &str, mode: &str) -> Outcome<Vec<String>> {
     let steps = client.get(&format!("/1.0/cluster/members/{member}/evacuation?mode={mode}"))?;
     let describe = |step: &Value| {
-        assert!(step["size"].is_u64(), "{step}");
+        assert_eq!(step["size"].is_u64(), step["action"] != "keep-replica", "{step}");
         let words = ["name", "action", "target", "reason"].map(|key| step[key].as_str().unwrap());
         Vec::from_iter(words.into_iter().filter(|word| !word.is_empty())).join(" ")
     };
@@ -125,5 +126,43 @@ fn a_repeated_evacuation_moves_the_instances_that_did_not_start_elsewhere() -> O
     assert_eq!(one.places(), "web Running node1");
     change(&one, "node2", "restore", "")?;
     assert_eq!(one.places(), "web Running node2");
+    Ok(())
+}
+
+#[test]
+fn the_plan_warns_about_instances_that_would_not_start_elsewhere() -> Outcome {
+    let [one, _two] = cluster()?;
+    let device =
+        json!({"type": "proxy", "listen": "tcp:127.0.0.1:8080", "connect": "tcp:127.0.0.1:80"});
+    let proxy = json!({"devices": {"http": device}});
+    one.on("node1").launch("other", proxy.clone())?;
+    one.on("node2").launch("web", proxy)?;
+    one.on("node2").launch("raw", config("raw.lxc", "lxc.signal.halt = SIGTERM"))?;
+
+    let expected = [
+        "raw migrate node1 Only a start shows whether \"raw.lxc\" works on another member",
+        "web migrate node1 It would not start on \"node1\": \
+         Device \"http\" listens on tcp:127.0.0.1:8080, which another instance uses",
+    ];
+    assert_eq!(plan(&one, "node2", "")?, expected);
+
+    one.act("other", "stop")?;
+    assert_eq!(plan(&one, "node2", "")?[1], "web migrate node1");
+    Ok(())
+}
+
+#[test]
+fn the_plan_names_the_replicas_that_stay_on_the_member() -> Outcome {
+    let [one, _two, _three] = cluster()?;
+    one.on("node1").launch("web", replicated(1, "manual"))?;
+    wait_until_eq(|| holders(&one, "web"), ["node2"]);
+
+    let kept =
+        |owner| format!("This member keeps a replica, which can start here if \"{owner}\" fails");
+    assert_eq!(plan(&one, "node2", "")?, [format!("web keep-replica {}", kept("node1"))]);
+    assert_eq!(plan(&one, "node1", "")?, [format!("web migrate node2 {}", kept("node2"))]);
+
+    change(&one, "node1", "evacuate", "")?;
+    wait_until_eq(|| holders(&one, "web"), ["node1"]);
     Ok(())
 }

@@ -30,7 +30,7 @@ pub(super) fn check_substitutes(
     tx: &mut Tx<'_>,
     member: &Candidate,
     instance: &Expanded,
-) -> Result<String> {
+) -> Result<Vec<String>> {
     let to = Destination { node: member.id, ..Destination::of(instance) };
 
     let mut warnings = Vec::new();
@@ -45,7 +45,7 @@ pub(super) fn check_substitutes(
         }
         warnings.push(substitute.describe(&instance.row.name));
     }
-    Ok(warnings.join("; "))
+    Ok(warnings)
 }
 
 /// Returns the mode of an evacuation, or else that of an instance.

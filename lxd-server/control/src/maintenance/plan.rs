@@ -3,10 +3,13 @@
 
 use super::mobility::{check_substitutes, gets_volumes, mode_of, obstacle, shared_pools};
 use crate::cluster;
+use crate::protection::{PlannedMove, foresee_moves};
+use base::id::MemberId;
 use futures::{StreamExt, stream};
 use host::storage::volumes;
 use lxd_member::access::Caller;
 use lxd_member::context::Context;
+use lxd_member::db::Tx;
 use lxd_member::db::tables::instances::{self, State};
 use lxd_member::db::tables::replicas;
 use lxd_member::error::{Error, Result};
@@ -30,8 +33,8 @@ const AT_ONCE: usize = 4;
 pub(super) struct Step {
     pub(super) instance: Expanded,
     pub(super) action: Action,
-    /// The warnings about its move, or empty.
-    warnings: String,
+    /// The warnings about its move.
+    warnings: Vec<String>,
     /// The violation of its placement group that remains after all steps.
     pub(super) violation: Option<String>,
 }
@@ -45,19 +48,21 @@ pub(super) enum Action {
     Fail(String),
 }
 
-/// Returns the plan for an evacuation of this member, with the size of each instance.
+/// Returns the plan for an evacuation of this member, with the size of each instance, and then the replicas that stay.
 pub async fn plan_evacuation(ctx: &Context, mode: &str) -> Result<Vec<EvacuationStep>> {
     check_mode(ctx, mode)?;
     let status = ctx.db.status();
     ctx.db.read(|tx| cluster::require_dispensable(tx, &status)).await?;
-    let steps = stream::iter(steps(ctx, mode).await?).map(async |mut step| {
+
+    let mut steps = steps(ctx, mode).await?;
+    Box::pin(foresee_starts(ctx, &mut steps)).await;
+    let steps = stream::iter(steps).map(async |mut step| {
         let size = size(ctx, &step.instance).await;
         let live = Box::pin(foresee_live(ctx, &mut step, mode)).await;
         let (action, target, reason) = match step.action {
             Action::Migrate(target) => {
-                let mut warnings = vec![step.warnings, step.violation.unwrap_or_default()];
-                warnings.retain(|warning| !warning.is_empty());
-                ("migrate", target.name, warnings.join("; "))
+                step.warnings.extend(step.violation);
+                ("migrate", target.name, step.warnings.join("; "))
             }
             Action::Stop(reason) => ("stop", String::new(), reason),
             Action::Fail(reason) => ("none", String::new(), reason),
@@ -66,7 +71,11 @@ pub async fn plan_evacuation(ctx: &Context, mode: &str) -> Result<Vec<Evacuation
         let project = step.instance.row.project;
         EvacuationStep { name, project, action: action.to_owned(), target, live, size, reason }
     });
-    Ok(steps.buffered(AT_ONCE).collect().await)
+    let mut plan: Vec<_> = steps.buffered(AT_ONCE).collect().await;
+
+    let node = ctx.node.id();
+    plan.extend(ctx.db.read_local(|tx| kept_replicas(tx, node)).await?);
+    Ok(plan)
 }
 
 /// Returns an error if this server cannot be evacuated in a mode. An empty one is valid.
@@ -122,10 +131,13 @@ pub(super) async fn steps(ctx: &Context, mode: &str) -> Result<Vec<Step>> {
                 },
             };
 
-            let warnings = match &action {
-                Action::Migrate(target) => check_substitutes(tx, target, &instance)?,
-                Action::Stop(_) | Action::Fail(_) => String::new(),
-            };
+            let mut warnings = Vec::new();
+            if let Action::Migrate(target) = &action {
+                warnings = check_substitutes(tx, target, &instance)?;
+                // The owner and the holder swap their roles.
+                let is_holder = needs.preferred.contains(&target.id);
+                warnings.extend(is_holder.then(|| kept_replica(&target.name)));
+            }
             if let (Action::Migrate(target), Some(group)) = (&action, groups.of(&instance)) {
                 group.place(&instance.row.name, target.id);
             }
@@ -138,6 +150,45 @@ pub(super) async fn steps(ctx: &Context, mode: &str) -> Result<Vec<Step>> {
         Ok(steps)
     });
     read.await
+}
+
+/// Warns about the running instances that may not start or work on their new members.
+async fn foresee_starts(ctx: &Context, steps: &mut [Step]) {
+    let mut moves = Vec::new();
+    for Step { instance, action, .. } in &*steps {
+        if let Action::Migrate(target) = action
+            && ctx.runtime.is_running(instance.row.id)
+        {
+            moves.push(PlannedMove { instance, target });
+        }
+    }
+
+    let mut warnings = foresee_moves(ctx, &moves).await;
+    for step in steps {
+        step.warnings.extend(warnings.remove(&step.instance.row.id).unwrap_or_default());
+    }
+}
+
+/// Lists the instances of other members that could fail over to the member `node`.
+fn kept_replicas(tx: &mut Tx<'_>, node: MemberId) -> Result<Vec<EvacuationStep>> {
+    let mut all = Vec::new();
+    for replica in replicas::list(tx)?.iter().filter(|one| one.node == node) {
+        let row = instances::by_id(tx, replica.instance)?.filter(|row| row.node != node);
+        all.extend(row.map(|row| EvacuationStep {
+            action: "keep-replica".to_owned(),
+            reason: kept_replica(&row.member),
+            name: row.name,
+            project: row.project,
+            ..EvacuationStep::default()
+        }));
+    }
+
+    all.sort_by_cached_key(|step| (step.project.clone(), step.name.clone()));
+    Ok(all)
+}
+
+fn kept_replica(owner: &str) -> String {
+    format!("This member keeps a replica, which can start here if \"{owner}\" fails")
 }
 
 /// Returns whether an instance keeps running during its step, and otherwise adds the obstacle to the step.
@@ -157,8 +208,7 @@ async fn foresee_live(ctx: &Context, step: &mut Step, mode: &str) -> bool {
 
     match live {
         Live::Required => step.action = Action::Fail(error.message),
-        _ if step.warnings.is_empty() => step.warnings = error.message,
-        _ => step.warnings = format!("{}; {}", step.warnings, error.message),
+        _ => step.warnings.push(error.message),
     }
     false
 }

@@ -29,6 +29,14 @@ use tokio::time::timeout;
 /// The kinds of an instance's memory that the kernel cannot drop, unlike cached files.
 const NEEDED_MEMORY: [&str; 3] = ["active_anon", "inactive_anon", "unevictable"];
 
+/// The way in which the instances of a survey would reach the member that is asked.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Transfer {
+    Failover,
+    /// The instances are running, and bring their data along.
+    Move,
+}
+
 /// The answer of a member.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -78,10 +86,11 @@ pub(crate) enum Forecast {
 pub(crate) async fn ask_all(
     ctx: &Context,
     questions: &BTreeMap<MemberId, Vec<InstanceId>>,
+    transfer: Transfer,
 ) -> BTreeMap<MemberId, Answer> {
     let mut requests = Vec::new();
     for (node, ids) in questions {
-        requests.push(timeout(SURVEY_TIMEOUT, ask(ctx, *node, ids).boxed()));
+        requests.push(timeout(SURVEY_TIMEOUT, ask(ctx, *node, ids, transfer).boxed()));
     }
     let answers = join_all(requests).await;
 
@@ -90,7 +99,7 @@ pub(crate) async fn ask_all(
 }
 
 /// Examines instances on this host, and changes nothing.
-pub async fn answer(ctx: &Context, ids: &[InstanceId]) -> Result<Answer> {
+pub async fn answer(ctx: &Context, ids: &[InstanceId], transfer: Transfer) -> Result<Answer> {
     let mut answer = Answer { outages: outages::reasons(ctx), ..Answer::default() };
     if ids.is_empty() {
         return Ok(answer);
@@ -106,7 +115,8 @@ pub async fn answer(ctx: &Context, ids: &[InstanceId]) -> Result<Answer> {
         if scope.instance.row.node == ctx.node.id() {
             answer.owned.insert(scope.id(), as_owner(ctx, &mut rehearsal, &scope).await?);
         } else {
-            answer.forecasts.insert(scope.id(), as_target(ctx, &mut rehearsal, &scope).await?);
+            let forecast = as_target(ctx, &mut rehearsal, &scope, transfer).await?;
+            answer.forecasts.insert(scope.id(), forecast);
         }
     }
 
@@ -118,14 +128,21 @@ pub async fn answer(ctx: &Context, ids: &[InstanceId]) -> Result<Answer> {
     Ok(answer)
 }
 
-async fn ask(ctx: &Context, node: MemberId, ids: &[InstanceId]) -> Result<Answer> {
+async fn ask(
+    ctx: &Context,
+    node: MemberId,
+    ids: &[InstanceId],
+    transfer: Transfer,
+) -> Result<Answer> {
     if node == ctx.node.id() {
-        return answer(ctx, ids).await;
+        return answer(ctx, ids, transfer).await;
     }
 
     let member = lookup::existing(ctx, node).await?;
+    let query = Vec::from_iter((transfer == Transfer::Move).then_some(("move", "true")));
+    let path = paths::with_query(paths::INTERNAL_FAILOVER_SURVEY, &query);
     tokio::select! {
-        answer = member.remote.post(paths::INTERNAL_FAILOVER_SURVEY, &ids) => answer,
+        answer = member.remote.post(&path, &ids) => answer,
         () = lookup::lost(ctx, node) => Err(member.remote.lost()),
     }
 }
@@ -173,15 +190,17 @@ async fn require_volumes(rehearsal: &mut Rehearsal<'_>, scope: &Scope) -> Result
     Ok(())
 }
 
-/// Predicts the outcome if this member took over an instance now.
+/// Predicts the outcome if this member received an instance now.
 async fn as_target(
     ctx: &Context,
     rehearsal: &mut Rehearsal<'_>,
     scope: &Scope,
+    transfer: Transfer,
 ) -> Result<Forecast> {
     let node = ctx.node.id();
     let replica = scope.replicas.iter().find(|replica| replica.node == node);
-    if !scope.is_remote && require_replica(rehearsal, replica).await.is_err() {
+    let is_move = transfer == Transfer::Move;
+    if !is_move && !scope.is_remote && require_replica(rehearsal, replica).await.is_err() {
         // A round may just have replaced the point.
         let present = ctx.db.read_local(|tx| replicas::get(tx, scope.id(), node)).await?;
         if let Err(error) = require_replica(rehearsal, present.as_ref()).await {
@@ -189,7 +208,7 @@ async fn as_target(
         }
     }
 
-    if scope.report.unwrap_or_default().is_running
+    if (is_move || scope.report.unwrap_or_default().is_running)
         && let Err(error) = rehearsal.check(&scope.instance).await
     {
         return Ok(Forecast::NoStart(error.chain()));

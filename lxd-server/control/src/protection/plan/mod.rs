@@ -1,6 +1,7 @@
 //! The members to which the instances of a lost member fail over, and their order. The status shows the same plan.
 
 pub(super) mod host_facts;
+pub(super) mod moves;
 pub(super) mod remote_pools;
 pub(super) mod verdicts;
 

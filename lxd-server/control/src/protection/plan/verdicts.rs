@@ -1,6 +1,6 @@
 //! The conclusions from the answers of the members: the best target of each failover, and the risks that remain.
 
-use super::host_facts::{self, Answer, Forecast, Owned};
+use super::host_facts::{self, Answer, Forecast, Owned, Transfer};
 use super::{Step, Successor, outside_groups};
 use base::id::{InstanceId, MemberId};
 use jiff::{SignedDuration, Timestamp};
@@ -58,7 +58,7 @@ impl<'a> Outlook<'a> {
     ) -> Self {
         let mut questions = questions(steps, groups);
         questions.retain(|node, _| members.iter().any(|one| one.id == *node && one.online));
-        let answers = host_facts::ask_all(ctx, &questions).await;
+        let answers = host_facts::ask_all(ctx, &questions, Transfer::Failover).await;
 
         let free = members.iter().filter_map(|member| {
             let answer = answers.get(&member.id).filter(|answer| !answer.forecasts.is_empty());
