@@ -15,6 +15,9 @@ use crate::{null, token};
 /// A part of the message of a member that runs, but that others cannot connect to.
 pub const UNREACHABLE: &str = "other members cannot reach it at";
 
+/// The beginning of the message of an evacuated member that still runs instances.
+pub const PARTLY_EVACUATED: &str = "Partly evacuated";
+
 /// The role of members that vote, but have no storage pools, networks, images and instances. LXD does not have it.
 pub const WITNESS: &str = "witness";
 

@@ -21,6 +21,12 @@ pub(super) fn plan(client: &Client, member: &str, mode: &str) -> Outcome<Vec<Str
     Ok(steps.as_array().unwrap().iter().map(describe).collect())
 }
 
+/// Returns the status and the message of a member.
+fn shown(client: &Client, member: &str) -> Value {
+    let member = client.get(&format!("/1.0/cluster/members/{member}")).unwrap();
+    json!([member["status"], member["message"]])
+}
+
 #[test]
 fn an_ephemeral_instance_survives_an_evacuation_if_it_ends_at_the_time_limit() -> Outcome {
     let [one, two] = cluster()?;
@@ -121,8 +127,14 @@ fn a_repeated_evacuation_moves_the_instances_that_did_not_start_elsewhere() -> O
     one.containers.set_fault(Some(Fault::Start));
     rejected(change(&one, "node2", "evacuate", ""), "does not start at its new place");
     assert_eq!(one.places(), "web Running node2");
+    wait_until_eq(
+        || shown(&one, "node2"),
+        json!(["Evacuated", "Partly evacuated (running instances: 1)"]),
+    );
+
     one.containers.set_fault(None);
     change(&one, "node2", "evacuate", "")?;
+    assert_eq!(shown(&one, "node2"), json!(["Evacuated", "Unavailable due to maintenance"]));
     assert_eq!(one.places(), "web Running node1");
     change(&one, "node2", "restore", "")?;
     assert_eq!(one.places(), "web Running node2");
@@ -164,5 +176,25 @@ fn the_plan_names_the_replicas_that_stay_on_the_member() -> Outcome {
 
     change(&one, "node1", "evacuate", "")?;
     wait_until_eq(|| holders(&one, "web"), ["node1"]);
+    Ok(())
+}
+
+#[test]
+fn an_evacuation_fails_if_a_stopped_instance_runs_again_at_its_end() -> Outcome {
+    let [_one, two] = cluster()?;
+    for name in ["a", "b"] {
+        two.on("node2").launch(name, json!({}))?;
+    }
+    let last = two.containers.instance("b").unwrap().id;
+    let locked = two.block_on(two.ctx().jobs.lock([instance_lock(last)]));
+
+    let request = json!({"action": "evacuate", "mode": "stop"});
+    let operation = two.begin("POST", "/1.0/cluster/members/node2/state", request)?;
+    wait_until_eq(|| two.places(), "a Stopped node2, b Running node2");
+    two.act("a", "start")?;
+    drop(locked);
+
+    let text = "only partly evacuated. Repeat the command to continue. a: It was started";
+    rejected(two.wait(operation), text);
     Ok(())
 }

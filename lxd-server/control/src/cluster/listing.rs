@@ -8,14 +8,15 @@ use jiff::{SignedDuration, Timestamp};
 use lxd_member::context::Context;
 use lxd_member::db::Status;
 use lxd_member::db::sql::RaftNode;
-use lxd_member::db::tables::deletions;
 use lxd_member::db::tables::members::{self, State};
 use lxd_member::db::tables::objects::{NETWORKS, POOLS};
+use lxd_member::db::tables::{deletions, evacuations};
 use lxd_member::error::{Error, Result};
 use lxd_resources::everywhere::ObjectKind;
 use lxd_resources::networks::Networks;
 use lxd_resources::pools::Pools;
-use shared_api::cluster::{Cluster, Member, UNREACHABLE, WITNESS};
+use lxd_workloads::instances::count_running;
+use shared_api::cluster::{Cluster, Member, PARTLY_EVACUATED, UNREACHABLE, WITNESS};
 use std::collections::BTreeSet;
 
 /// A role that users can give to members. LXD sends events through these members. This server does not need it, because
@@ -51,17 +52,22 @@ pub async fn members(ctx: &Context) -> Result<Vec<Member>> {
     let (rows, missed) = read.await?;
     let status = ctx.db.status();
     let now = clock::now();
-    let members = rows.into_iter().filter(|member| member.state != State::Joining);
-    let shown = members.map(|member| {
+
+    let mut all = Vec::new();
+    for member in rows.into_iter().filter(|member| member.state != State::Joining) {
+        let remaining = Box::pin(left_running(ctx, &member)).await?;
         let is_behind = !member.witness && missed.contains(&member.id);
         let is_operational = trouble(&member, &status, now).is_none();
         let mut shown = show(member, &status, now);
         if is_behind && is_operational {
             "Applying changes of storage pools and networks".clone_into(&mut shown.message);
         }
-        shown
-    });
-    Ok(shown.collect())
+        if remaining > 0 {
+            shown.message = format!("{PARTLY_EVACUATED} (running instances: {remaining})");
+        }
+        all.push(shown);
+    }
+    Ok(all)
 }
 
 /// Returns the member with this name.
@@ -135,6 +141,13 @@ pub(super) fn show(member: members::Member, status: &Status, now: Timestamp) -> 
         message,
         architecture: facts::architecture_name(member.architecture).to_owned(),
     }
+}
+
+/// Returns the number of instances that a member runs after the end of its evacuation.
+async fn left_running(ctx: &Context, member: &members::Member) -> Result<usize> {
+    let has_ended = member.state == State::Evacuated
+        && ctx.db.read_local(|tx| evacuations::mode(tx, member.id)).await?.is_none();
+    if has_ended { count_running(ctx, member.id).await } else { Ok(0) }
 }
 
 /// Returns the status of a member and its message.

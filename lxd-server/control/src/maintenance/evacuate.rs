@@ -96,11 +96,18 @@ async fn take_steps(ctx: &Context, mode: &str, progress: &Progress) -> Result<()
             Err(error) if error.kind == Kind::Unavailable => continue,
             steps => steps?,
         };
-        steps.retain(|step| !taken.contains(&step.instance.row.id));
-        if steps.is_empty() {
+        if steps.iter().all(|step| taken.contains(&step.instance.row.id)) {
+            for row in steps.iter().map(|step| &step.instance.row) {
+                if !failures.contains(row) && ctx.runtime.is_running(row.id) {
+                    failures.add(row, &Error::conflict("It was started during the evacuation"));
+                }
+            }
+
             violations.into_iter().for_each(|text| Notes::new(progress).add(text));
-            return failures.check("this member");
+            return failures.check("The member is only partly evacuated");
         }
+
+        steps.retain(|step| !taken.contains(&step.instance.row.id));
         let next = concurrent(steps).map(async |Step { instance, action, violation, .. }| {
             let live = Live::of_mode(mode_of(&instance, mode));
             let outcome = take(ctx, &instance.row, action, live, progress).await;

@@ -14,6 +14,7 @@ pub use evacuate::resume_evacuation;
 pub use plan::plan_evacuation;
 pub use rebalance::plan_rebalance;
 
+use base::id::InstanceId;
 use lxd_member::access::Caller;
 use lxd_member::context::Context;
 use lxd_member::db::tables::instances::Instance;
@@ -75,23 +76,32 @@ async fn require_state(ctx: &Context, wanted: State) -> Result<()> {
 
 /// The instances for which a command has failed.
 #[derive(Default)]
-struct Failures(Vec<String>);
+struct Failures(Vec<Failure>);
+
+struct Failure {
+    instance: InstanceId,
+    text: String,
+}
 
 impl Failures {
     fn add(&mut self, row: &Instance, error: &Error) {
         let Instance { name, project, .. } = row;
         tracing::warn!(name, project, "An instance could not be moved: {}", error.chain());
-        self.0.push(format!("{name}: {}", error.chain()));
+        self.0.push(Failure { instance: row.id, text: format!("{name}: {}", error.chain()) });
     }
 
-    /// Returns an error with the reasons if some instances are still on these members.
-    fn check(&self, place: &str) -> Result<()> {
+    fn contains(&self, row: &Instance) -> bool {
+        self.0.iter().any(|failure| failure.instance == row.id)
+    }
+
+    /// Returns an error with a summary and the reasons, if there are any.
+    fn check(&self, summary: &str) -> Result<()> {
         if self.0.is_empty() {
             return Ok(());
         }
         Err(Error::internal(format_args!(
-            "Some instances are still on {place}. Repeat the command to continue. {}",
-            self.0.join("; ")
+            "{summary}. Repeat the command to continue. {}",
+            Vec::from_iter(self.0.iter().map(|failure| failure.text.as_str())).join("; ")
         )))
     }
 }

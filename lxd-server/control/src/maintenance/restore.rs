@@ -60,7 +60,7 @@ async fn bring_all_back(ctx: &Context, progress: &Progress) -> Result<()> {
             failures.add(row, &error);
         }
     }
-    failures.check("other members")
+    failures.check("The member is only partly restored")
 }
 
 /// Starts an instance that the evacuation has stopped, or moves it back.

@@ -98,6 +98,12 @@ pub async fn here(ctx: &Context, is_detailed: bool) -> Result<HashMap<InstanceId
     inspect(ctx, rows, is_detailed).await
 }
 
+/// Returns the number of instances that run on a member, or 0 if it does not answer.
+pub async fn count_running(ctx: &Context, node: MemberId) -> Result<usize> {
+    let states = states(ctx, &BTreeSet::from([node]), false).await?;
+    Ok(states.values().filter(|state| state.status != StatusCode::Stopped).count())
+}
+
 /// Returns the states of some instances of this member by id.
 async fn inspect(
     ctx: &Context,

@@ -71,7 +71,7 @@ pub use files::{
 pub use guest::{Changes, Guest, Guests};
 pub use hotplug::UsbHotplug;
 pub use identities::follow_profile;
-pub use list::{HostState, get, here, list, writable};
+pub use list::{HostState, count_running, get, here, list, writable};
 pub use logs::{delete_log, list_logs, read_log};
 pub use metadata::{
     MetadataPatch, delete_template, get_metadata, list_templates, read_template, update_metadata,
