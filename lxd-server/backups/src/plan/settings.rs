@@ -9,7 +9,7 @@ use lxd_resources::model::member::STANDALONE;
 use lxd_resources::model::objects;
 use shared_api::config::ovn;
 use shared_api::config::project::PROFILES;
-use shared_api::config::{Scope, acme, notification, server};
+use shared_api::config::{Map, Scope, acme, notification, server};
 
 /// The beginnings of the server's keys for the proxies and the domain of the former site.
 const SITE_KEYS: [&str; 2] = ["core.proxy_", acme::PREFIX];
@@ -103,11 +103,9 @@ fn adapt(
 
 /// Names the keys of a former member that no member of its name has. They describe a host, which may be another one now.
 fn note_member(planner: &mut Planner<'_>, member: &Object) {
-    let mut lost = member.config.clone();
-    lost.retain(|key, _| !objects::is_volatile(key));
-    if let Some(present) = planner.site.objects.get(&member.id()) {
-        lost.retain(|key, value| present.config.get(key) != Some(value));
-    }
+    let present = planner.site.objects.get(&member.id()).map(member_keys).unwrap_or_default();
+    let mut lost = member_keys(member);
+    lost.retain(|key, value| present.get(key) != Some(value));
     if lost.is_empty() {
         return;
     }
@@ -118,6 +116,16 @@ fn note_member(planner: &mut Planner<'_>, member: &Object) {
         label(member),
         keys.join(", ")
     ));
+}
+
+/// Returns the settings of a member by the names that `lxc cluster set` accepts.
+fn member_keys(member: &Object) -> Map {
+    const DOMAIN: &str = "failure_domain";
+
+    let mut keys = member.config.clone();
+    keys.insert(DOMAIN.to_owned(), member.text(DOMAIN).to_owned());
+    keys.retain(|key, value| !objects::is_volatile(key) && !value.is_empty());
+    keys
 }
 
 /// Names the secrets that a new notification target lacks. A plan cannot contain them, because clients read it.

@@ -326,8 +326,12 @@ fn an_instance_needs_the_network_of_its_project_with_the_uplink() {
 
 #[test]
 fn keys_of_members_are_noted_until_they_are_set() {
-    let member = object(Kind::Member, "a", json!({"config": {"scheduler.instance": "manual"}}));
-    let note = r#"Left out keys of member "a", which "lxc cluster set" restores: scheduler.instance=manual"#;
+    let member = object(
+        Kind::Member,
+        "a",
+        json!({"config": {"scheduler.instance": "manual"}, "fields": {"failure_domain": "rack2"}}),
+    );
+    let note = r#"Left out keys of member "a", which "lxc cluster set" restores: failure_domain=rack2, scheduler.instance=manual"#;
     let is_noted = |site: Site| plan([member.clone()], &site).notes.contains(&note.to_owned());
 
     assert!(is_noted(site(&["a"], [])));

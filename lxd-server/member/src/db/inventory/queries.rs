@@ -23,7 +23,7 @@ pub(super) struct Query {
 /// Returns the queries for all kinds.
 pub(super) fn all(schema: Schema) -> Vec<Query> {
     let mut all = vec![instances(schema), volumes(schema), notification_targets()];
-    all.extend(cluster());
+    all.extend(cluster(schema));
     all.extend(teams());
     all.extend(networks(schema));
     all.extend(network_contents(schema));
@@ -42,7 +42,7 @@ impl Query {
     }
 }
 
-fn cluster() -> [Query; 10] {
+fn cluster(schema: Schema) -> [Query; 10] {
     let members = names("nodes", "nodes_cluster_groups", "node_id", "group_id", "name");
     let projects =
         names("projects", "certificates_projects", "project_id", "certificate_id", "name");
@@ -56,7 +56,15 @@ fn cluster() -> [Query; 10] {
     let role = format!(
         "'role', (SELECT 'witness' FROM nodes_roles WHERE node_id = o.id AND role = {WITNESS})"
     );
-    let member = [named(&["'address', address", &role]), config("nodes", "node")].join(", ");
+    let domain = match schema {
+        Schema::Own => {
+            "(SELECT nullif(name, 'default') FROM nodes_failure_domains WHERE id = o.failure_domain_id)"
+        }
+        Schema::Lxd => "NULL",
+    };
+    let domain = format!("'failure_domain', {domain}");
+    let member =
+        [named(&["'address', address", &role, &domain]), config("nodes", "node")].join(", ");
     let pool = everywhere("storage_pools", "storage_pool");
     let profile = with_devices("profiles", "profile");
     [
