@@ -236,6 +236,7 @@ fn single_objects_are_compared_with_a_backup_and_restored() -> Result<()> {
     let changes = diff()?;
     ensure!(changes.contains("-  limits.cpu: \"2\"\n+  limits.cpu: \"1\"\n"), "{changes}");
     ensure!(!changes.contains("trust_password"), "{changes}");
+    fails(host, "lxd cluster restore saved --diff", &["Not compared: Backup targets"])?;
     let restore = "lxd cluster restore saved --object";
     fails(host, &format!("{restore} profiles/default/later"), &["The backup has no object"])?;
     fails(host, &format!("{restore} profiles/shop/default"), &["Project not found"])?;

@@ -104,6 +104,7 @@ fn a_smaller_cluster_restores_everything_from_the_repository() -> Result<()> {
 
     let plan = api.get("/1.0/backup-targets/offsite/plan")?;
     ensure!(plan["steps"] == json!([]), "{plan}");
+    ensure!(plan["notes"].to_string().contains("Not restored: Backup targets"), "{plan}");
     rack.finish()
 }
 

@@ -165,6 +165,7 @@ fn a_cluster_is_restored_from_a_backup_on_new_hosts() -> Result<()> {
     }
     ensure!(!content.contains("PRIVATE"), "{content}");
     let restored = restore(one, &[&path])?;
+    ensure!(restored.contains("Not restored: Tokens"), "{restored}");
     ensure!(restored.contains("node2 (10.0.0.2:8443): does not respond"), "{restored}");
     ensure!(restored.contains("Start lxd now"), "{restored}");
     let first = Daemon::start_ready(one)?;

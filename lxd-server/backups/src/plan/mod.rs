@@ -24,7 +24,7 @@ use base::id::VolumeId;
 use data::Data;
 use futures::{StreamExt, stream};
 use lxd_member::context::Context;
-use lxd_member::db::inventory::{self, Kind, Schema};
+use lxd_member::db::inventory::{self, Kind, Schema, Use};
 use lxd_member::db::tables::{backup_targets, members};
 use lxd_member::error::Result;
 use lxd_resources::model::member::cluster_id;
@@ -47,7 +47,7 @@ pub async fn plan(
     let access = Access::open(ctx, target).await?;
     let mut backups = access.backups(ctx).await?;
 
-    let mut plan = Plan::default();
+    let mut plan = Plan { notes: Use::Rebuild.omissions().collect(), ..Plan::default() };
     plan.cluster = source::cluster(&backups, cluster, &cluster_id(ctx), &mut plan.notes)?;
     backups.retain(|backup| backup.cluster == plan.cluster);
 

@@ -6,7 +6,7 @@ use crate::init::{EXIT_CHANGES, diff};
 use crate::objects::{self, Objects};
 use crate::{Client, print, print_notice};
 use lxd_member::db::backup::Backup;
-use lxd_member::db::inventory::{self, Kind, Object, Schema};
+use lxd_member::db::inventory::{self, Kind, Object, Schema, Use};
 use lxd_member::error::{self, Error, Result};
 use lxd_member::variables;
 use serde_json::json;
@@ -35,6 +35,9 @@ pub(super) async fn run(mut backup: Backup, arguments: &Restore) -> Result<ExitC
     present.retain(|id, _| is_selected(id));
     let differences = differences(&present, &objects::by_id(saved));
     print(&differences)?;
+    if selected.is_empty() {
+        Use::Comparison.omissions().for_each(print_notice);
+    }
     Ok(ExitCode::from(if differences.is_empty() { 0 } else { EXIT_CHANGES }))
 }
 

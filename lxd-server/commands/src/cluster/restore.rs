@@ -9,10 +9,11 @@ use host::{facts, storage};
 use jiff::Timestamp;
 use lxd_member::data_directory;
 use lxd_member::db::backup::{self, Backup};
+use lxd_member::db::inventory::Use;
 use lxd_member::db::tables::certificates::{self, Certificate, Kind};
 use lxd_member::db::tables::members::{self, Member, State};
 use lxd_member::db::tables::objects::{self, Object, POOLS};
-use lxd_member::db::tables::{auth_tokens, client_tokens, config, images, tokens};
+use lxd_member::db::tables::{config, images};
 use lxd_member::db::{self, Tx};
 use lxd_member::error::{Error, ErrorContext, Result};
 use lxd_member::peers::{self, Remote};
@@ -209,23 +210,23 @@ async fn check_address(address: &str) -> Result<()> {
 fn question(backup: &Backup, own: &Member, others: &[Member]) -> String {
     let date = backup.manifest.created_at.strftime("%Y-%m-%d %H:%M:%S UTC");
     let mut question = format!(
-        "The cluster is restored as it was on {date}, with {} as its only active member. Later changes are lost.\n\n",
+        "The cluster is restored as it was on {date}, with {} as its only active member. Later changes are lost.\n",
         own.name
     );
+    question.extend(Use::Restore.omissions().map(|omission| omission + "\n"));
+    question.push('\n');
+
     for Member { name, address, .. } in others {
         question += &format!("  {name} ({address}): does not respond\n");
     }
     question
 }
 
-/// Changes the backup for its new cluster, so that members keep all data that they have. Tokens that were used or revoked since then must not become valid again.
+/// Changes the backup for its new cluster, so that members keep all data that they have.
 fn adapt(backup: &mut Backup, own: &Member) -> Result<()> {
     backup.transaction(|tx| {
         members::set_address(tx, own.id, &own.address)?;
-        auth_tokens::delete_all(tx)?;
-        client_tokens::delete_all(tx)?;
-        tokens::delete_all(tx)?;
-        backup::forget_rotation(tx)?;
+        backup::discard_outdated(tx)?;
         backup::forget_mirrors(tx)?;
         backup::keep_data(tx)
     })

@@ -1,7 +1,7 @@
 //! Backups of the cluster database. A backup is an SQLite database with the tables of the cluster, and the table
 //! `_backup` with everything else that a new cluster needs.
 
-use super::tables::{key_rotation, replicas};
+use super::tables::{auth_tokens, client_tokens, key_rotation, replicas, tokens};
 use super::{EXPECTED, Tx};
 use crate::error::{Error, ErrorContext, Result};
 use jiff::Timestamp;
@@ -118,16 +118,22 @@ pub fn keep_data(tx: &mut Tx<'_>) -> Result<()> {
         "UPDATE storage_volumes SET state = 1",
         "UPDATE storage_pools SET state = 2 WHERE state = 3",
         "UPDATE networks SET state = 2 WHERE state = 3",
-        "DELETE FROM deletions",
     ] {
         tx.execute(change).context("forget unfinished work")?;
     }
     Ok(())
 }
 
-/// Forgets a key rotation that was in progress, because later ones may have replaced its authority.
-pub fn forget_rotation(tx: &mut Tx<'_>) -> Result<()> {
-    key_rotation::end(tx)
+/// Deletes the rows that a restore [leaves out](super::inventory::Use::omissions).
+pub fn discard_outdated(tx: &mut Tx<'_>) -> Result<()> {
+    // Tokens that were used or revoked since the backup must not become valid again.
+    auth_tokens::delete_all(tx)?;
+    client_tokens::delete_all(tx)?;
+    tokens::delete_all(tx)?;
+
+    // Later rotations may have replaced the authority, and the members would delete newer data.
+    key_rotation::end(tx)?;
+    tx.execute("DELETE FROM deletions").context("forget unfinished work").map(drop)
 }
 
 /// Records the synchronous replicas as stale, because their guests may have written past them since the backup.

@@ -180,7 +180,7 @@ fn own_requests(object: &Object, present: &Objects) -> Result<Vec<PlannedRequest
     let is_pending = current.is_none_or(|current| current.state == State::Pending);
     match (object.kind, current) {
         (Kind::Unknown, _) => Err(Error::invalid("Only a later release can restore it")),
-        (Kind::Member | Kind::Image, _) => {
+        (kind, _) if !kind.is_restorable() => {
             Err(Error::invalid("Members and images are only restored with the whole cluster"))
         }
         (Kind::Instance | Kind::Volume, None) => {

@@ -4,7 +4,10 @@
 //! the database of LXD, and the results can be compared. Off-site backups store them as JSON, so the names of fields and
 //! variants must not change.
 
+mod omissions;
 mod queries;
+
+pub use omissions::Use;
 
 use super::Tx;
 use super::tables::permissions;
@@ -157,6 +160,11 @@ impl Kind {
     /// Returns the id of the object with this name, for a kind that belongs to no other object.
     pub fn id(self, name: &str) -> String {
         Object::named(self, "", name).id()
+    }
+
+    /// Returns whether requests can restore objects of this kind. The others only return with the whole database.
+    pub fn is_restorable(self) -> bool {
+        !matches!(self, Self::Member | Self::Image)
     }
 
     /// Returns the beginning of [`Object::id`].
