@@ -11,6 +11,9 @@ use shared_api::projects::DEFAULT;
 /// The kinds of objects that this module restores.
 pub(super) const KINDS: [Kind; 3] = [Kind::AuthGroup, Kind::ProviderGroup, Kind::Identity];
 const PERMISSIONS: &str = "permissions";
+const DESCRIPTION: &str = "description";
+/// The end of the description of a group that waits for its permissions. A repeated restore changes no other group.
+const UNFINISHED: &str = " (permissions not restored yet)";
 
 /// The treatment of saved identities. Their credentials may have been revoked since the backup, or lost with the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,7 +34,11 @@ pub(super) fn restore(
     // Permissions can name other groups, so all are created without any.
     for group in all(Kind::AuthGroup) {
         if !planner.future.contains_key(&group.id()) {
-            planner.store("Create", with_permissions(group, &[]));
+            let mut new = with_permissions(group, &[]);
+            if !permissions(group).is_empty() {
+                new.fields[DESCRIPTION] = json!([group.text(DESCRIPTION), UNFINISHED].concat());
+            }
+            planner.store("Create", new);
         }
     }
     all(Kind::ProviderGroup).for_each(|mapping| create(planner, mapping));
@@ -84,7 +91,7 @@ fn create(planner: &mut Planner<'_>, saved: &Object) {
     }
 }
 
-/// Gives a group without permissions those of its saved ones whose objects will exist.
+/// Gives a new or unfinished group those of its saved permissions whose objects will exist.
 fn grant(planner: &mut Planner<'_>, saved: &Object, data: &Data<'_>) {
     let mut granted = Vec::new();
     let mut lost = Vec::new();
@@ -103,8 +110,12 @@ fn grant(planner: &mut Planner<'_>, saved: &Object, data: &Data<'_>) {
     }
 
     let Some(present) = planner.future.get(&saved.id()).cloned() else { return };
-    let wanted = with_permissions(&present, &granted);
-    if permissions(&present).is_empty() && !granted.is_empty() {
+    let mut wanted = with_permissions(&present, &granted);
+    if let Some(description) = present.text(DESCRIPTION).strip_suffix(UNFINISHED)
+        && permissions(&present).is_empty()
+        && !granted.is_empty()
+    {
+        wanted.fields[DESCRIPTION] = json!(description);
         planner.store("Set the permissions of", wanted);
     } else {
         existing::note_differences(planner, &present, &wanted);

@@ -43,14 +43,30 @@ fn permissions_follow_their_objects_and_never_reach_a_namesake() {
 }
 
 #[test]
-fn a_group_with_permissions_stays_as_it_is() {
+fn an_existing_group_stays_as_it_is_even_without_permissions() {
     let mut repository = Repository::new([group("ops", &["/1.0"])]);
     repository.save_database(&[]);
 
-    let present = initial().into_iter().chain([group("ops", &["/1.0/projects/default"])]);
-    let plan = repository.plan(&site(&["a"], present));
-    assert_eq!(steps(&plan), [""; 0]);
-    assert_eq!(notes(&plan), ["Kept group ops, which differs from the backup in: permissions"]);
+    for urls in [&["/1.0/projects/default"][..], &[]] {
+        let present = initial().into_iter().chain([group("ops", urls)]);
+        let plan = repository.plan(&site(&["a"], present));
+        assert_eq!(steps(&plan), [""; 0]);
+        assert_eq!(notes(&plan), ["Kept group ops, which differs from the backup in: permissions"]);
+    }
+}
+
+#[test]
+fn a_repeated_restore_completes_the_group_that_it_has_created() {
+    let mut saved = group("ops", &["/1.0"]);
+    saved.fields["description"] = json!("Operators");
+    let mut repository = Repository::new([saved]);
+    repository.save_database(&[]);
+
+    let first = repository.plan(&site(&["a"], initial()));
+    let created = object(Kind::AuthGroup, "ops", json!({"fields": body(&first, 0)}));
+    let second = repository.plan(&site(&["a"], initial().into_iter().chain([created])));
+    assert_eq!(steps(&second), ["Set the permissions of group ops"]);
+    assert_eq!(body(&second, 0)["description"], "Operators");
 }
 
 #[test]
