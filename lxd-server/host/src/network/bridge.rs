@@ -36,24 +36,53 @@ pub(super) async fn create(netlink: &Netlink, plan: &Plan) -> Result<(), Error> 
     if netlink.link(&plan.name).await?.is_none() {
         netlink.add_bridge(&plan.name).await?;
     }
+    configure(netlink, plan).await?;
+
+    for interface in add_ports(netlink, plan).await? {
+        tracing::warn!(network = plan.name, interface, "External interface not found");
+    }
+    Ok(())
+}
+
+/// Enables the forwarding that a plan needs, if another program has disabled it.
+pub(super) fn restore_forwarding(plan: &Plan) -> Result<(), Error> {
+    if plan.ipv4.as_ref().is_some_and(|v4| v4.routing) {
+        sysctl::forward_ipv4()?;
+    }
+    // The check saves a pass over all interfaces for each network.
+    if plan.ipv6.as_ref().is_some_and(|v6| v6.routing) && !sysctl::forwards_ipv6() {
+        sysctl::forward_ipv6()?;
+    }
+    Ok(())
+}
+
+/// Corrects the use of IPv6, the MTU, the addresses and the routes of the bridge, and brings it up.
+pub(super) async fn configure(netlink: &Netlink, plan: &Plan) -> Result<(), Error> {
     let link = find(netlink, &plan.name).await?;
     match plan.ipv6 {
         None => sysctl::disable_ipv6(&plan.name)?,
         Some(_) => sysctl::enable_ipv6(&plan.name)?,
     }
-    configure(netlink, plan).await?;
-    add_ports(netlink, &link, &plan.ports).await?;
-    // Adding a port may have lowered the MTU to that of the port.
-    let link = find(netlink, &plan.name).await?;
-    netlink.configure(&link, plan.mtu, &plan.hwaddr).await
-}
-
-/// Corrects the MTU, the addresses and the routes of the bridge, and brings it up.
-pub(super) async fn configure(netlink: &Netlink, plan: &Plan) -> Result<(), Error> {
-    let link = find(netlink, &plan.name).await?;
     netlink.configure(&link, plan.mtu, &plan.hwaddr).await?;
     set_addresses(netlink, &link, plan).await?;
     set_routes(netlink, &link, &plan.routes).await
+}
+
+/// Adds the external interfaces to the bridge and brings them up, and returns those that the host lacks.
+///
+/// A missing interface is no error, so that the daemon also starts on a host without it.
+pub(super) async fn add_ports<'a>(
+    netlink: &Netlink,
+    plan: &'a Plan,
+) -> Result<Vec<&'a str>, Error> {
+    let mut missing = Vec::new();
+    for name in &plan.ports {
+        match netlink.link(name).await? {
+            Some(port) => add_port(netlink, plan, &port).await?,
+            None => missing.push(name.as_str()),
+        }
+    }
+    Ok(missing)
 }
 
 /// Removes ports from their bridge. Interfaces that no longer exist are skipped.
@@ -114,26 +143,22 @@ async fn set_routes(netlink: &Netlink, link: &Link, wanted: &[IpNet]) -> Result<
     Ok(())
 }
 
-/// Adds interfaces of the host to the bridge.
-///
-/// A missing interface is only logged, so that the daemon also starts on a host without this interface.
-async fn add_ports(netlink: &Netlink, bridge: &Link, ports: &[String]) -> Result<(), Error> {
-    for name in ports {
-        let Some(port) = netlink.link(name).await? else {
-            tracing::warn!(network = bridge.name, interface = name, "External interface not found");
-            continue;
-        };
-        if port.controller == Some(bridge.index) {
-            continue;
-        }
-        let addresses = netlink.addresses_of(&port).await?;
-        let has_address = addresses.iter().any(|address| address.scope == AddressScope::Universe);
-        if port.controller.is_some() || has_address {
-            return Err(Error::PortInUse(name.clone()));
-        }
-        netlink.set_controller(&port, bridge.index).await?;
+async fn add_port(netlink: &Netlink, plan: &Plan, port: &Link) -> Result<(), Error> {
+    let bridge = find(netlink, &plan.name).await?;
+    let is_attached = port.controller == Some(bridge.index);
+    if is_attached && port.is_up() {
+        return Ok(());
     }
-    Ok(())
+
+    let addresses = netlink.addresses_of(port).await?;
+    let has_address = addresses.iter().any(|address| address.scope == AddressScope::Universe);
+    if !is_attached && (port.controller.is_some() || has_address) {
+        return Err(Error::PortInUse(port.name.clone()));
+    }
+    netlink.set_controller(port, bridge.index).await?;
+
+    // The port may have lowered the MTU to its own.
+    netlink.configure(&find(netlink, &plan.name).await?, plan.mtu, &plan.hwaddr).await
 }
 
 /// Creates a directory unless it exists, and sets its mode.

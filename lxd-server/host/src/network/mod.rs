@@ -273,7 +273,11 @@ async fn repair(netlink: &Netlink, plan: &Plan) -> Result<(), Error> {
     bridge::configure(netlink, plan).await?;
     external_tunnels::apply(netlink, plan).await?;
     tunnel::apply(netlink, plan).await?;
-    vlan::apply(plan).await
+    bridge::restore_forwarding(plan)?;
+
+    // An interface that another program now uses is an error, which must not prevent the other repairs.
+    let added = bridge::add_ports(netlink, plan).await;
+    vlan::apply(plan).await.and(added.map(drop))
 }
 
 /// Stops the supervised dnsmasq of a network, or without one those of an earlier run.

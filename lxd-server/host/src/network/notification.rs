@@ -6,6 +6,8 @@ use super::netlink::Tag;
 const LINKS: [u16; 2] = [16, 17];
 const ADDRESSES: [u16; 2] = [20, 21];
 const ROUTES: [u16; 2] = [24, 25];
+/// The settings of an interface or of all, such as forwarding.
+const SETTINGS: [u16; 2] = [80, 81];
 /// These also cover forwarding entries, and the third type is a request for a missing neighbour.
 const NEIGHBOURS: [u16; 3] = [28, 29, 30];
 
@@ -14,12 +16,14 @@ const TYPE_AT: usize = 4;
 const FAMILY_AT: usize = 16;
 const INTERFACE_AT: usize = 20;
 const NEIGHBOUR_STATE_AT: usize = 24;
+const SETTING_ATTRIBUTES_AT: usize = 20;
 const ADDRESS_ATTRIBUTES_AT: usize = 24;
 const ROUTE_ATTRIBUTES_AT: usize = 28;
 const LINK_ATTRIBUTES_AT: usize = 32;
 
 const AF_BRIDGE: u8 = 7;
 const NUD_PERMANENT: u16 = 0x80;
+const NETCONFA_IFINDEX: u16 = 1;
 const RTA_OIF: u16 = 4;
 const IFA_RT_PRIORITY: u16 = 9;
 const IFLA_EVENT: u16 = 44;
@@ -52,6 +56,9 @@ impl Notification<'_> {
     pub(super) fn interface(&self) -> Option<u32> {
         if self.is_about(&ROUTES) {
             return self.attribute(ROUTE_ATTRIBUTES_AT, RTA_OIF);
+        }
+        if self.is_about(&SETTINGS) {
+            return self.attribute(SETTING_ATTRIBUTES_AT, NETCONFA_IFINDEX);
         }
 
         let has_field =

@@ -32,6 +32,11 @@ pub(super) fn forward_ipv6() -> Result<(), Error> {
     set(&conf.join("all/forwarding"), "1")
 }
 
+/// Returns whether the host forwards IPv6 packets.
+pub(super) fn forwards_ipv6() -> bool {
+    fs::read_to_string(path("ipv6/conf/all/forwarding")).is_ok_and(|value| value.trim() == "1")
+}
+
 /// Disables IPv6 on an interface.
 pub(super) fn disable_ipv6(interface: &str) -> Result<(), Error> {
     if !has_ipv6() {

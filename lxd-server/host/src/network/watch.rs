@@ -1,5 +1,5 @@
-//! Notices changes of the host's interfaces, addresses, routes, forwarding entries and firewall rules. Networks only need
-//! a check after such a change.
+//! Notices changes of the host's interfaces, addresses, routes, forwarding and firewall rules. Networks and the interfaces
+//! of instances only need a check after such a change.
 
 use std::io::{self, ErrorKind};
 
@@ -10,8 +10,9 @@ use super::notification::Notification;
 use super::ruleset;
 use crate::instance::is_generated_host_name;
 
-/// The notifications of links, neighbours, and the addresses and routes of IPv4 and IPv6, from `linux/rtnetlink.h`.
-const GROUPS: u32 = 0x1 | 0x4 | 0x10 | 0x40 | 0x100 | 0x400;
+/// The notifications of links, neighbours, and the addresses, routes and settings of IPv4 and IPv6, from
+/// `linux/rtnetlink.h`.
+const GROUPS: u32 = 0x1 | 0x4 | 0x10 | 0x40 | 0x100 | 0x400 | 0x80_0000 | 0x100_0000;
 /// Number of bytes that are read of a notification. They include the needed attributes, and the kernel discards the rest.
 const NOTIFICATION_BYTES: usize = 1024;
 
@@ -25,7 +26,7 @@ pub(super) struct Watch {
 }
 
 impl Watch {
-    /// Returns a number that has grown if interfaces, addresses, routes or forwarding entries have changed.
+    /// Returns a number that has grown if interfaces, addresses, routes, forwarding or its entries have changed.
     pub(super) fn interfaces(&mut self) -> u64 {
         if self.socket.as_ref().is_none_or(has_changes) {
             // A new socket is cheaper than reading the remaining notifications.
