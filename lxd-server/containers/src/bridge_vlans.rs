@@ -13,6 +13,7 @@ use rustix::io::Errno;
 use crate::devices::{PortVlans, Untagged};
 use crate::netlink::{Netlink, info, name_of, unsupported};
 use crate::nics::index;
+use crate::routes::ignore_missing;
 
 /// Bytes that a tag adds to a packet.
 const TAG: u32 = 4;
@@ -47,7 +48,7 @@ pub fn carry_vlans(bridge: &str, trunks: &[String], ids: &BTreeSet<u16>) -> Resu
     Ok(())
 }
 
-/// Sets the VLANs of a new port.
+/// Sets the VLANs of a port that is new or already has them.
 pub(crate) fn set(netlink: &Netlink, bridge: &str, port: &str, vlans: &PortVlans) -> Result<()> {
     let port = index(netlink, port)?;
     let Some(default) = default_vlan(&netlink.link(index(netlink, bridge)?)?) else {
@@ -60,7 +61,8 @@ pub(crate) fn set(netlink: &Netlink, bridge: &str, port: &str, vlans: &PortVlans
     };
     // A bridge with the default 0 gives its ports no VLAN.
     if default != 0 && untagged != Some(default) {
-        netlink.change(RouteNetlinkMessage::DelLink(request(port, [default], Flags::empty())))?;
+        let removal = RouteNetlinkMessage::DelLink(request(port, [default], Flags::empty()));
+        ignore_missing(netlink.change(removal))?;
     }
     add(netlink, port, vlans.tagged.iter().copied(), Flags::empty())?;
     add(netlink, port, untagged.filter(|id| *id != 0), Flags::Pvid | Flags::Untagged)

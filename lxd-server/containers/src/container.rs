@@ -17,7 +17,7 @@ use crate::process::{self, Signal};
 use crate::records::{self, Ended, Running};
 use crate::spec::{IdKind, Limits, Spec};
 use crate::statistics::Statistics;
-use crate::{halt_signal, helper, leftovers, nics, proxies, root};
+use crate::{halt_signal, helper, leftovers, proxies, repair, root};
 
 /// The signal at which systemd halts. It ignores SIGPWR in containers.
 const HALT_OF_SYSTEMD: i32 = 37;
@@ -109,7 +109,7 @@ impl Container {
     /// Connects the interfaces of the running container to bridges that were deleted and created again.
     pub fn reconnect(&self) -> Result<()> {
         self.devices().values().try_for_each(|device| match device {
-            Device::Nic(nic) => nics::reconnect(nic),
+            Device::Nic(nic) => repair::reconnect(nic),
             _ => Ok(()),
         })
     }

@@ -62,6 +62,18 @@ fn add_to_host(ipvlan: &Ipvlan) -> Result<()> {
     Ok(())
 }
 
+/// Adds the routes and answers that the host has lost.
+pub(crate) fn restore(netlink: &Netlink, ipvlan: &Ipvlan) -> Result<()> {
+    let loopback = index(netlink, LOOPBACK)?;
+    for family in ipvlan.families.iter().filter(|_| ipvlan.is_routed) {
+        for (address, _) in &family.addresses {
+            routes::restore_host_routes(netlink, loopback, *address, family.table)?;
+            routes::answer(netlink, &ipvlan.parent, *address, "IPVLAN in L3S mode")?;
+        }
+    }
+    Ok(())
+}
+
 /// Removes the settings of the host. Everything else disappears with the interface.
 pub(crate) fn remove(ipvlan: &Ipvlan) -> Result<()> {
     let netlink = Netlink::open()?;

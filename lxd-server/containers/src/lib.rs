@@ -51,6 +51,7 @@ mod proxies;
 mod proxy_server;
 mod quota;
 mod records;
+mod repair;
 mod resource_limits;
 mod root;
 mod routes;

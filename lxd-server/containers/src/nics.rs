@@ -109,32 +109,6 @@ fn create(directory: &Path, running: &Running, nic: &Nic) -> Result<()> {
     configured
 }
 
-/// Adds an interface to its bridge again if it has none, because the bridge was deleted and created again.
-pub(crate) fn reconnect(nic: &Nic) -> Result<()> {
-    let Link::Bridge { name, isolated, vlans } = &nic.link else { return Ok(()) };
-    if Path::new("/sys/class/net").join(&nic.host_name).join("master").exists() {
-        return Ok(());
-    }
-    let netlink = Netlink::open()?;
-    let (Ok(port), Ok(bridge)) = (index(&netlink, &nic.host_name), index(&netlink, name)) else {
-        return Ok(());
-    };
-    let mut link = LinkMessage::default();
-    link.header.index = port;
-    if vlans.is_some() {
-        // A new port is in the default VLAN, so it stays down until it has its own.
-        link.header.change_mask = LinkFlags::Up;
-    }
-    link.attributes.push(LinkAttribute::Controller(bridge));
-    netlink.change(RouteNetlinkMessage::SetLink(link))?;
-    if let Some(vlans) = vlans {
-        bridge_vlans::set(&netlink, name, &nic.host_name, vlans)?;
-        set_up(&netlink, &nic.host_name)?;
-    }
-    set_options(&netlink, &nic.host_name, *isolated)?;
-    routes::add_subnets(nic)
-}
-
 /// Returns the MTU of the bridge that an interface is on. The host's end has at least the default: if the container sends larger
 /// packets, the kernel then tells it the limit instead of dropping them.
 fn bridge_mtu(nic: &Nic) -> Option<u32> {
@@ -186,7 +160,7 @@ fn hairpin() -> Option<InfoBridgePort> {
 }
 
 /// Sets options of a port of a bridge.
-fn set_options(netlink: &Netlink, port: &str, isolated: bool) -> Result<()> {
+pub(crate) fn set_options(netlink: &Netlink, port: &str, isolated: bool) -> Result<()> {
     let isolated = isolated.then_some(InfoBridgePort::Isolated(true));
     let options: Vec<_> = isolated.into_iter().chain(hairpin()).collect();
     if options.is_empty() {
@@ -266,23 +240,28 @@ pub(crate) fn delete(name: &str) -> Result<Option<()>> {
 }
 
 fn host_end(nic: &Nic, hwaddr: Option<Vec<u8>>) -> LinkMessage {
-    let is_larger = |mtu: &u32| *mtu > DEFAULT_MTU;
-    let (mut link, mtu) = match &nic.link {
-        // A new port is in the default VLAN, so it stays down until it has its own.
-        Link::Bridge { vlans: Some(_), .. } => (LinkMessage::default(), nic.mtu),
-        // The container can learn of a larger MTU by DHCP.
-        Link::Logical { .. } => (up(), nic.mtu.filter(is_larger)),
-        _ => (up(), nic.mtu),
-    };
+    // A new port is in the default VLAN, so it stays down until it has its own.
+    let has_vlans = matches!(nic.link, Link::Bridge { vlans: Some(_), .. });
+    let mut link = if has_vlans { LinkMessage::default() } else { up() };
     link.attributes.push(LinkAttribute::IfName(nic.host_name.clone()));
-    let mtu = mtu.or_else(|| bridge_mtu(nic).filter(is_larger));
-    link.attributes.extend(mtu.map(LinkAttribute::Mtu));
+    link.attributes.push(LinkAttribute::Mtu(host_mtu(nic)));
     let hwaddr = hwaddr.map(|mut bytes| {
         bytes[0] = HOST_PREFIX;
         LinkAttribute::Address(bytes)
     });
     link.attributes.extend(hwaddr);
     link
+}
+
+/// Returns the MTU of the host's end of a pair.
+pub(crate) fn host_mtu(nic: &Nic) -> u32 {
+    let is_larger = |mtu: &u32| *mtu > DEFAULT_MTU;
+    let own = match nic.link {
+        // The container can learn of a larger MTU by DHCP.
+        Link::Logical { .. } => nic.mtu.filter(is_larger),
+        _ => nic.mtu,
+    };
+    own.or_else(|| bridge_mtu(nic).filter(is_larger)).unwrap_or(DEFAULT_MTU)
 }
 
 /// Returns the description of an interface that is up.

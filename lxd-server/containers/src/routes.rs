@@ -34,6 +34,15 @@ pub(crate) fn add_subnets(nic: &Nic) -> Result<()> {
     Ok(())
 }
 
+/// Adds those routes to the subnets of an interface that the host has lost.
+pub(crate) fn restore_subnets(netlink: &Netlink, nic: &Nic) -> Result<()> {
+    for subnet in &nic.routes {
+        let link = index(netlink, outgoing(nic))?;
+        create_missing(netlink, route(link, Some(*subnet), None))?;
+    }
+    Ok(())
+}
+
 /// Removes the routes of the host to the subnets of an interface, unless they disappear with it.
 pub(crate) fn remove_subnets(nic: &Nic) -> Result<()> {
     let Link::Bridge { name, .. } = &nic.link else { return Ok(()) };
@@ -63,7 +72,7 @@ fn outgoing(nic: &Nic) -> &str {
     }
 }
 
-fn ignore_missing(done: Result<()>) -> Result<()> {
+pub(crate) fn ignore_missing(done: Result<()>) -> Result<()> {
     // The kernel has its own error for routes.
     let is_missing = |error: &Error| {
         error.kind() == ErrorKind::NotFound
@@ -72,6 +81,13 @@ fn ignore_missing(done: Result<()>) -> Result<()> {
     match done {
         Err(error) if !is_missing(&error) => Err(error),
         _ => Ok(()),
+    }
+}
+
+fn create_missing(netlink: &Netlink, request: RouteNetlinkMessage) -> Result<()> {
+    match netlink.create(request) {
+        Err(error) if error.kind() == ErrorKind::AlreadyExists => Ok(()),
+        created => created,
     }
 }
 
@@ -111,6 +127,29 @@ pub(crate) fn add(
     })
 }
 
+/// Adds those settings of [`add`] that the host has lost.
+pub(crate) fn restore(
+    netlink: &Netlink,
+    nic: &Nic,
+    parent: Option<&str>,
+    families: &[Routes],
+) -> Result<()> {
+    let link = index(netlink, &nic.host_name)?;
+    for Routes { addresses, host, table, .. } in families {
+        set(family_name(*host), &nic.host_name, "forwarding", "1")?;
+        let (ip, length) = alone(*host);
+        create_missing(netlink, address(link, ip, length))?;
+
+        for address in addresses {
+            restore_host_routes(netlink, link, *address, *table)?;
+            if let Some(parent) = parent {
+                answer(netlink, parent, *address, "Routed mode")?;
+            }
+        }
+    }
+    Ok(())
+}
+
 /// Stops answering for addresses at the parent interface. Everything else disappears with the pair of interfaces.
 pub(crate) fn remove(parent: &str, families: &[Routes]) -> Result<()> {
     let netlink = Netlink::open()?;
@@ -126,6 +165,16 @@ pub(crate) fn add_host_routes(
     table: Option<u32>,
 ) -> Result<()> {
     host_routes(link, address, table).try_for_each(|route| netlink.create(route))
+}
+
+/// Like [`add_host_routes`], but accepts existing routes.
+pub(crate) fn restore_host_routes(
+    netlink: &Netlink,
+    link: u32,
+    address: IpAddr,
+    table: Option<u32>,
+) -> Result<()> {
+    host_routes(link, address, table).try_for_each(|route| create_missing(netlink, route))
 }
 
 pub(crate) fn remove_host_routes(
@@ -254,9 +303,10 @@ pub(crate) fn everything(address: IpAddr) -> (IpAddr, u8) {
     }
 }
 
-/// Changes a kernel parameter of an interface.
+/// Changes a kernel parameter of an interface, unless it has this value.
 pub(crate) fn set(family: &str, interface: &str, name: &str, value: &str) -> Result<()> {
-    fs::write(setting(family, interface, name), value)
+    let path = setting(family, interface, name);
+    if fs::read_to_string(&path)?.trim() == value { Ok(()) } else { fs::write(path, value) }
 }
 
 fn setting(family: &str, interface: &str, name: &str) -> String {

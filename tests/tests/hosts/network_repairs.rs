@@ -1,6 +1,6 @@
-//! Networks on hosts where other programs change the firewall or use the same interfaces, or whose daemon misses a change.
+//! Networks on hosts where other programs change the firewall and other settings or use the same interfaces, or whose daemon misses a change.
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use tests::{
     cluster::Cluster,
     daemon::{self, Daemon, LIMIT},
@@ -19,6 +19,87 @@ const RULES: &str = "
     lxc network forward create lxdbr0 192.0.2.10 target_address=10.158.0.120
     lxc profile device set default eth0 security.mac_filtering=true limits.max=10Mbit
     lxc launch demo:busybox web";
+
+/// Commands that lead to every other kind of setting.
+const SETTINGS: &str = "
+    mkdir /run/data; lxc storage create data dir source=/run/data --target node1; lxc storage create data dir
+    ip link add outer type veth peer name far
+    lxc network set lxdbr0 ipv6.address=fd42::1/64 ipv4.routes=10.77.0.0/24 tunnel.cluster.protocol=vxlan
+    lxc network set lxdbr0 bridge.external_interfaces=outer --target node1
+    lxc init demo:busybox web
+    lxc config device override web eth0 ipv4.routes=10.78.0.0/24 security.port_isolation=true
+    lxc config device add web eth1 nic nictype=routed host_name=routed ipv4.address=10.79.0.2 ipv4.gateway=none
+    lxc start web";
+
+/// Sets variables for the interfaces with generated names.
+const NAMES: &str = r#"
+    port=$(ls /sys/class/net | grep -E '^veth[0-9a-f]{8}$')
+    tunnel=$(ip -brief link show type vxlan | cut -d ' ' -f 1)"#;
+
+/// Prints the settings, without the numbers of interfaces.
+const STATE: &str = "
+    cd /proc/sys/net
+    grep . ipv4/ip_forward ipv4/conf/routed/forwarding ipv6/conf/all/forwarding ipv6/conf/lxdbr0/disable_ipv6
+    for name in lxdbr0 outer routed $port $tunnel; do
+        ip -oneline link show $name | grep -oE '[<,]UP[,>]|mtu [0-9]+|master [a-z0-9]+' | tr -d '<,>'
+        ip -oneline address show $name | grep -v fe80 | grep -oE 'inet6? [^ ]+' | sort
+    done
+    cat /sys/class/net/$port/brport/isolated
+    grep -c storage-pools/data /proc/mounts
+    nft list tables | sort
+    ip route | cut -d ' ' -f 1-3 | sort";
+
+#[test]
+fn every_setting_of_the_host_is_repaired_or_reported() -> Result<()> {
+    let rack = Rack::new("host-settings", Flavour::Ours, 1)?;
+    let _cluster = Cluster::form(&rack)?;
+    let host = &rack.hosts[0];
+    rack.serve_images()?;
+    host.sh(SETTINGS)?;
+
+    let repaired = || {
+        for task in ["networks", "instance-firewall", "pool-probes"] {
+            run_task(host, task)?;
+        }
+        host.sh(&[NAMES, STATE].concat())
+    };
+    let intact = repaired()?;
+    for damage in [
+        "echo 0 >/proc/sys/net/ipv4/ip_forward",
+        "echo 0 >/proc/sys/net/ipv6/conf/all/forwarding",
+        "echo 1 >/proc/sys/net/ipv6/conf/lxdbr0/disable_ipv6",
+        "echo 0 >/proc/sys/net/ipv4/conf/routed/forwarding",
+        "ip link set lxdbr0 down mtu 1300",
+        "ip address flush dev lxdbr0",
+        "ip link delete lxdbr0",
+        "ip link delete $tunnel",
+        "ip link set outer nomaster",
+        "ip link set outer down",
+        "ip link set $port nomaster",
+        "ip link set $port down mtu 1300",
+        "bridge link set dev $port isolated off",
+        "ip route delete 10.78.0.0/24",
+        "ip link set routed down; ip address flush dev routed",
+        "nft flush ruleset",
+        "umount $LXD_DIR/storage-pools/data",
+    ] {
+        // Without a change, the daemon no longer checks the host, so it has to notice the next one.
+        repaired()?;
+        host.sh(&format!("{NAMES}\n{damage}"))?;
+        let is_intact = || repaired().ok().filter(|state| *state == intact);
+        wait_until(damage, LIMIT, is_intact)
+            .with_context(|| format!("{intact}{:?}", repaired()))?;
+    }
+
+    let is_reported = || {
+        repaired().ok();
+        run_task(host, "warnings").ok()?;
+        host.sh("lxc query /1.0/warnings?recursion=1 | grep 'eth1.*was deleted'").ok()
+    };
+    host.sh("ip link delete routed")?;
+    wait_until("the deleted interface is reported", LIMIT, is_reported)?;
+    rack.finish()
+}
 
 #[test]
 fn flushed_chains_of_networks_and_instances_are_restored() -> Result<()> {

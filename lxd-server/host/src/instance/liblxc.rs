@@ -5,6 +5,7 @@ use std::fs;
 use std::io;
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -26,6 +27,7 @@ use super::console::Consoles;
 use super::files::Files;
 use super::host_names::HostNames;
 use super::machine::{self, Hypervisor};
+use super::repair::Repairs;
 use super::{Access, Control, Error, Inspections, Instance, RunningContainer, Runtime};
 use super::{GUEST_API, reason, records, rehearsal, start, templates, trial};
 use crate::programs::Program;
@@ -38,6 +40,7 @@ pub struct Liblxc {
     files: Files,
     consoles: Consoles,
     host_names: HostNames,
+    repairs: Arc<Mutex<Repairs>>,
     /// A guard whose replacement is unfinished. It would end its containers unless a later renewal releases them.
     retired: Mutex<Option<RetiredGuard>>,
 }
@@ -52,6 +55,7 @@ impl Liblxc {
             files,
             consoles,
             host_names,
+            repairs: Arc::default(),
             retired: Mutex::default(),
         }
     }
@@ -63,12 +67,11 @@ impl Liblxc {
 
     /// Returns the instances that have records on this host.
     fn recorded(&self) -> impl Iterator<Item = InstanceId> {
-        let records = fs::read_dir(self.root.join("run")).into_iter().flatten().flatten();
-        records.filter_map(|record| record.file_name().to_str()?.parse().ok())
+        recorded(&self.root)
     }
 
     fn container(&self, id: InstanceId) -> Container {
-        Container::new(&id.to_string(), &records(&self.root, id))
+        container(&self.root, id)
     }
 
     /// Returns the directory with the socket of the guest API, if an instance may use it.
@@ -84,6 +87,15 @@ impl Liblxc {
     fn open(&self, id: InstanceId) -> Access {
         Access::new(id, self.container(id), self.files.clone(), self.consoles.clone())
     }
+}
+
+fn recorded(root: &Path) -> impl Iterator<Item = InstanceId> + use<> {
+    let records = fs::read_dir(root.join("run")).into_iter().flatten().flatten();
+    records.filter_map(|record| record.file_name().to_str()?.parse().ok())
+}
+
+fn container(root: &Path, id: InstanceId) -> Container {
+    Container::new(&id.to_string(), &records(root, id))
 }
 
 #[async_trait]
@@ -199,6 +211,17 @@ impl Runtime for Liblxc {
                 machine::start(container, instance, self.hypervisor, guest_api).await
             }
         }
+    }
+
+    async fn repair_interfaces(&self) -> BTreeMap<InstanceId, String> {
+        let mut repairs = self.repairs.clone().lock_owned().await;
+        let root = self.root.clone();
+        let work = spawn_blocking(move || {
+            // The folder is only read after a change of the host.
+            let ids = std::iter::once(&root).flat_map(|root| recorded(root));
+            repairs.run(ids.map(|id| (id, container(&root, id))))
+        });
+        work.await.unwrap_or_default()
     }
 
     async fn change(&self, instance: &Instance) -> Result<(), Error> {

@@ -17,6 +17,7 @@ mod program;
 mod proxies;
 mod rehearsal;
 pub mod render;
+mod repair;
 mod requirements;
 mod rules;
 mod runtime;

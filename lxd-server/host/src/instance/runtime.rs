@@ -71,6 +71,12 @@ pub trait Runtime: Guard + Machines {
     /// VLANs that a killed monitor has left.
     async fn release_interfaces(&self, id: InstanceId);
 
+    /// Restores the host's side of the interfaces of all running instances, and returns the reasons why that is impossible
+    /// for some. A runtime without real interfaces has nothing to do.
+    async fn repair_interfaces(&self) -> BTreeMap<InstanceId, String> {
+        BTreeMap::new()
+    }
+
     /// Starts a prepared instance whose interfaces are reserved, and returns once its first process runs.
     async fn start(&self, instance: &Instance) -> Result<(), Error>;
 

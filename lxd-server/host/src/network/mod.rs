@@ -61,6 +61,7 @@ pub use supervisor::Networks;
 pub use traffic::Traffic;
 pub use tunnel::{Segment, Tunnel, end_cleartext, forget_locations};
 pub use vlan::{Vlan, carry_vlans};
+pub(crate) use watch::Watch;
 pub use wireguard::{Encryption, KeyFiles, PublicKey};
 
 use std::io;

@@ -18,7 +18,9 @@ const NOTIFICATION_BYTES: usize = 1024;
 
 /// A counter of the changes on this host, including those of the daemon.
 #[derive(Debug, Default)]
-pub(super) struct Watch {
+pub(crate) struct Watch {
+    /// Whether changes of the interfaces of instances count.
+    has_instances: bool,
     /// The socket in which the kernel queues notifications. Without one, everything counts as changed.
     socket: Option<Socket>,
     generation: Option<u32>,
@@ -26,9 +28,14 @@ pub(super) struct Watch {
 }
 
 impl Watch {
+    /// Returns a counter that includes the interfaces of instances.
+    pub(crate) fn with_instances() -> Self {
+        Self { has_instances: true, ..Self::default() }
+    }
+
     /// Returns a number that has grown if interfaces, addresses, routes, forwarding or its entries have changed.
-    pub(super) fn interfaces(&mut self) -> u64 {
-        if self.socket.as_ref().is_none_or(has_changes) {
+    pub(crate) fn interfaces(&mut self) -> u64 {
+        if self.socket.as_ref().is_none_or(|socket| self.has_changes(socket)) {
             // A new socket is cheaper than reading the remaining notifications.
             self.socket = subscribe().ok();
             self.count += 1;
@@ -45,6 +52,23 @@ impl Watch {
         }
         self.interfaces()
     }
+
+    fn has_changes(&self, socket: &Socket) -> bool {
+        let is_ignored = |notification: &Notification<'_>| {
+            is_harmless(notification)
+                || !self.has_instances && is_about_instance(socket, notification)
+        };
+
+        loop {
+            let mut bytes = [0; NOTIFICATION_BYTES];
+            match socket.recv(&mut bytes.as_mut_slice(), 0) {
+                Ok(length) if is_ignored(&Notification(&bytes[..length])) => {}
+                Ok(_) => return true,
+                // Other errors report lost notifications.
+                Err(error) => return error.kind() != ErrorKind::WouldBlock,
+            }
+        }
+    }
 }
 
 fn subscribe() -> io::Result<Socket> {
@@ -54,28 +78,15 @@ fn subscribe() -> io::Result<Socket> {
     Ok(socket)
 }
 
-fn has_changes(socket: &Socket) -> bool {
-    loop {
-        let mut bytes = [0; NOTIFICATION_BYTES];
-        match socket.recv(&mut bytes.as_mut_slice(), 0) {
-            Ok(length) if is_harmless(socket, &Notification(&bytes[..length])) => {}
-            Ok(_) => return true,
-            // Other errors report lost notifications.
-            Err(error) => return error.kind() != ErrorKind::WouldBlock,
-        }
-    }
-}
-
-/// Returns whether a notification comes from traffic, a lease or the start of an instance, none of which damages a network.
-fn is_harmless(socket: &Socket, notification: &Notification<'_>) -> bool {
-    if notification.is_learned()
+/// Returns whether a notification comes from traffic, a lease or a new port, none of which damages a setting.
+fn is_harmless(notification: &Notification<'_>) -> bool {
+    notification.is_learned()
         || notification.is_change_of_offloads()
         || notification.is_about_floating_address()
-    {
-        return true;
-    }
+}
 
-    // A deleted interface has no name, so it counts as a change.
+/// Returns whether a notification is about the interface of an instance. A deleted interface has no name, so it is not.
+fn is_about_instance(socket: &Socket, notification: &Notification<'_>) -> bool {
     let name = notification.interface().and_then(|index| index_to_name(socket, index).ok());
     name.is_some_and(|name| is_generated_host_name(&name))
 }

@@ -72,7 +72,8 @@ struct Found {
 /// Returns the type of the warnings about objects of a collection that could not be started.
 pub fn unavailable(collection: &str) -> &'static str {
     match collection {
-        paths::NETWORKS => "Network unavailable",
+        // The problems of instances are those of their interfaces.
+        paths::NETWORKS | paths::INSTANCES => "Network unavailable",
         _ => "Storage pool unavailable",
     }
 }

@@ -17,9 +17,12 @@ use lxd_member::tasks::Task;
 use lxd_resources::model::errors::host_error;
 use lxd_resources::model::expand::{self, Expanded};
 use lxd_resources::model::locks::instance_lock;
+use lxd_resources::model::names::instance_url;
+use lxd_resources::model::problems;
 use lxd_resources::model::root_disk::{self, RootDisk};
 use lxd_resources::networks::changed;
 use shared_api::config::{nic, usable};
+use shared_api::paths;
 use std::time::Duration;
 
 /// Applies the size of the root disk in the database, and the configuration and devices to the container, if it is
@@ -115,18 +118,32 @@ pub(super) async fn remove_rules(ctx: &Context, id: InstanceId) -> Result<()> {
     Ok(())
 }
 
-/// The task that restores the firewall rules of instances after another program has removed them.
-pub struct FirewallRepair;
+/// The task that restores the firewall rules of instances and the host's side of their interfaces, after another program
+/// has changed them.
+pub struct NetworkRepair;
 
-impl Task<Context> for FirewallRepair {
+impl Task<Context> for NetworkRepair {
     const PERIOD: Option<Duration> = Some(Duration::from_secs(5));
 
     async fn run(&mut self, ctx: &Context) -> Result<()> {
-        let repaired = shared::state(ctx).firewall.repair().await;
-        repaired.map_err(|error| host_error(&error)).inspect_err(|error| {
+        let rules = shared::state(ctx).firewall.repair().await;
+        let rules = rules.map_err(|error| host_error(&error)).inspect_err(|error| {
             tracing::warn!("Could not restore the firewall rules of instances: {}", error.chain());
-        })
+        });
+        repair_interfaces(ctx).await.and(rules)
     }
+}
+
+/// Repairs the interfaces of the running instances. The failures become warnings.
+async fn repair_interfaces(ctx: &Context) -> Result<()> {
+    let mut broken = Vec::new();
+    for (id, reason) in ctx.runtime.repair_interfaces().await {
+        let row = ctx.db.read_local(|tx| instances::by_id(tx, id)).await?;
+        broken.extend(row.map(|row| (instance_url(&row.project, &row.name), reason)));
+    }
+
+    problems::of(ctx).set_objects(paths::INSTANCES, broken);
+    Ok(())
 }
 
 /// The task that applies changed networks to the instances of this member. The networks wake it.

@@ -50,7 +50,7 @@ mod watch;
 
 pub use abandon::AbandonedInstances;
 pub use addresses::{follow_move, shortage_on};
-pub use apply::{FirewallRepair, NetworkUsers};
+pub use apply::{NetworkRepair, NetworkUsers};
 pub use change::{Patch, patch, replace};
 pub use console::{clear_console_log, open_console, read_console_log};
 pub use copy::inherit;
