@@ -141,6 +141,10 @@ fn configure(running: &Running, nic: &Nic, netlink: &Netlink) -> Result<()> {
         }
         set_up(&netlink, &nic.name)
     })?;
+    if matches!(nic.link, Link::PointToPoint | Link::Routed { .. }) {
+        // The container must not become a router of the host. The setting is missing without IPv6.
+        routes::ignore_missing(routes::set("ipv6", &nic.host_name, "accept_ra", "0"))?;
+    }
     match &nic.link {
         Link::Bridge { isolated, .. } => set_options(netlink, &nic.host_name, *isolated)?,
         Link::Ipvlan(link) => ipvlan::add(running, nic, link)?,

@@ -91,6 +91,9 @@ fn every_setting_of_the_host_is_repaired_or_reported() -> Result<()> {
             .with_context(|| format!("{intact}{:?}", repaired()))?;
     }
 
+    // The return of forwarding must not let the instance advertise routes to its host.
+    ensure!(host.sh("cat /proc/sys/net/ipv6/conf/routed/accept_ra")? == "0\n");
+
     let is_reported = || {
         repaired().ok();
         run_task(host, "warnings").ok()?;
