@@ -12,7 +12,7 @@ use lxd_member::context::Context;
 use lxd_member::db::Tx;
 use lxd_member::db::tables::instances::Instance;
 use lxd_member::db::tables::volumes::{self as table, Volume};
-use lxd_member::db::tables::{backup_heirs, projects};
+use lxd_member::db::tables::{backup_heirs, backup_targets, projects};
 use lxd_member::error::{Error, Result};
 use lxd_member::jobs::{Locked, Object};
 use lxd_member::volume_names::instance_volume;
@@ -130,6 +130,7 @@ impl Contents {
         let mut contents = ctx.db.read(|tx| Self::outline(ctx, tx, item, found.as_ref())).await?;
         if matches!(item, Item::Database) {
             contents.manifest.moves = ctx.db.read(backup_heirs::moves).await?;
+            contents.manifest.flaws = ctx.db.read(backup_targets::all_flaws).await?;
         }
         if let Some(found) = &found {
             contents.add_instance(ctx, found).await?;

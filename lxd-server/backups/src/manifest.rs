@@ -27,6 +27,9 @@ pub(super) struct Manifest {
     /// The present ids of moved volumes by their former ones, in a backup of the database.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub moves: BTreeMap<VolumeId, VolumeId>,
+    /// The warnings about other backups by their ids, in a backup of the database.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub flaws: BTreeMap<String, String>,
 }
 
 /// A custom volume with the id and the place that it had at the time of the backup.

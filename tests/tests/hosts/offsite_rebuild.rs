@@ -1,7 +1,7 @@
 //! A lost cluster is rebuilt on other hosts from its repository and the password.
 
-use anyhow::{Result, ensure};
-use serde_json::json;
+use anyhow::{Context, Result, ensure};
+use serde_json::{Value, json};
 use tests::{
     api::Api,
     cluster,
@@ -64,6 +64,7 @@ fn a_smaller_cluster_restores_everything_from_the_repository() -> Result<()> {
     rack.hosts[0].sh(OBJECTS)?;
     rack.hosts[2].sh(&format!("echo loose >{LOOSE}"))?;
     rack.hosts[0].sh(BACKUPS)?;
+    add_warning(&rack.hosts[0], "loose")?;
     lost.into_iter().try_for_each(Daemon::kill)?;
     rack.hosts[..3].iter_mut().try_for_each(Host::power_off)?;
 
@@ -104,8 +105,23 @@ fn a_smaller_cluster_restores_everything_from_the_repository() -> Result<()> {
 
     let plan = api.get("/1.0/backup-targets/offsite/plan")?;
     ensure!(plan["steps"] == json!([]), "{plan}");
-    ensure!(plan["notes"].to_string().contains("Not restored: Backup targets"), "{plan}");
+    for note in ["Not restored: Backup targets", "has a warning, and it is restored: Incomplete"] {
+        ensure!(plan["notes"].to_string().contains(note), "{plan}");
+    }
     rack.finish()
+}
+
+/// Records a warning about the backup of an object, and saves the database with it.
+fn add_warning(host: &Host, name: &str) -> Result<()> {
+    let all: Vec<Value> = serde_json::from_str(&host.sh("lxc backup list former --format json")?)?;
+    let backup = all.iter().find(|one| one["name"] == name).context("find the backup")?;
+
+    let id = backup["id"].as_str().context("a backup has an id")?;
+    let insert = format!(
+        "INSERT INTO backup_flaws (backup_target_id, backup, warning) SELECT id, '{id}', 'Incomplete' FROM backup_targets"
+    );
+    host.lxd(&["sql", "global", &insert], "")?;
+    host.sh("lxc backup create former --database").map(drop)
 }
 
 /// Forms a cluster of some hosts.

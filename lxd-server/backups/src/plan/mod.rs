@@ -52,16 +52,22 @@ pub async fn plan(
     backups.retain(|backup| backup.cluster == plan.cluster);
 
     let mut moves = BTreeMap::new();
+    let mut flaws = BTreeMap::new();
     let mut database = Database::missing();
     if let Some(backup) = source::newest_database(&backups) {
         let manifest = access.manifest(backup).await?;
         moves = manifest.moves;
+        flaws = manifest.flaws;
         database = Database::new(backup.created_at, manifest.objects);
     }
 
     let latest = |id: VolumeId| moves.get(&id).copied().unwrap_or(id);
     for backup in &mut backups {
         backup.object = latest(VolumeId::new(backup.object)).get();
+        // Only the database of the cluster that has written a backup knows its warning.
+        if backup.warning.is_empty() {
+            backup.warning = flaws.remove(&backup.id).unwrap_or_default();
+        }
     }
 
     let chosen = source::choose(&backups, &database, &mut plan.notes);

@@ -49,6 +49,7 @@ impl Repository {
             instance: is_instance.then(index),
             was_running: is_instance,
             moves: BTreeMap::new(),
+            flaws: BTreeMap::new(),
             volumes: volumes.iter().copied().map(saved_volume).collect(),
             objects: dependencies::needed(users, &by_id(self.objects.clone()))
                 .into_values()

@@ -64,6 +64,13 @@ pub fn flaws(tx: &mut Tx<'_>, id: TargetId) -> Result<Map> {
     Ok(rows.iter().map(|row| (row.get(0), row.get(1))).collect())
 }
 
+/// Like [`flaws`], for all targets.
+pub fn all_flaws(tx: &mut Tx<'_>) -> Result<Map> {
+    let query = sqlx::query("SELECT backup, warning FROM backup_flaws");
+    let rows = tx.fetch_all(query).context("read the warnings about backups")?;
+    Ok(rows.iter().map(|row| (row.get(0), row.get(1))).collect())
+}
+
 /// Records a warning about a backup, unless the target was deleted. `backup` is its id or the name of its run.
 pub fn add_flaw(tx: &mut Tx<'_>, id: TargetId, backup: &str, warning: &str) -> Result<()> {
     let insert = "INSERT INTO backup_flaws (backup_target_id, backup, warning)
