@@ -40,6 +40,7 @@ mod machine_sizes;
 mod machines;
 mod many_instances;
 mod member;
+mod mirror_rounds;
 mod mirrors;
 mod moves;
 mod moves_between_projects;

@@ -134,6 +134,9 @@ fn a_failover_keeps_all_acknowledged_writes_to_all_disks() -> Outcome {
     store(&one, ROOT, 1, 2);
     one.snapshot(WEB, "first")?;
     replicate(&one);
+
+    // A further round for the snapshot would find the holder down.
+    let _held = hold_rounds(&one, two.ctx().node.id());
     store(&one, ROOT, 1, 3);
     store(&one, DATA, 2, 4);
     two.restart();

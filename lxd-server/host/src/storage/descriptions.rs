@@ -25,7 +25,7 @@ pub(super) const FOLDER: &str = ".descriptions";
 /// The description in the volume of an instance.
 pub(super) const FILE: &str = "backup.yaml";
 /// A description while it is written. Unlike the names of custom volumes, this name has no underscore.
-const UNFINISHED: &str = ".backup.yaml.new";
+pub(super) const UNFINISHED: &str = ".backup.yaml.new";
 
 /// The contents of a description.
 #[derive(Clone, Debug, Default, PartialEq)]

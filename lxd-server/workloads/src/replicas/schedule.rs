@@ -1,5 +1,6 @@
 //! The times of rounds. Instances with the same interval are due together, so that they share writes to disk and database.
 
+use super::mirror::Watch;
 use super::round::{Occasion, Outcome, Round};
 use super::scope::{self, Scope};
 use super::shared;
@@ -45,11 +46,19 @@ struct Assignment {
 /// The rounds for one replica.
 #[derive(Default)]
 struct State {
-    running: Option<JoinHandle<Result<Outcome>>>,
+    running: Option<JoinHandle<Ended>>,
     /// The end of the latest round, as time since the start of the daemon.
     ended: Option<Duration>,
     /// The pause after the latest round, if that has failed.
     retry: Option<Duration>,
+    /// The watch over a synchronous machine since the start of the latest round.
+    watch: Option<Watch>,
+}
+
+/// A regular round that has ended.
+struct Ended {
+    result: Result<Outcome>,
+    watch: Option<Watch>,
 }
 
 /// The cost of the latest successful round for a replica.
@@ -80,7 +89,7 @@ impl Task<Context> for Rounds {
             let state = self.states.entry((scope.id(), holder.id)).or_default();
             let is_revoked = || ctx.runtime.mark(scope.id()) == Some(Mark::Revoked);
             if state.is_due(ctx, scope, holder.id) && !is_revoked() {
-                let round = run(ctx.clone(), scope.clone(), holder, Occasion::Regular);
+                let round = run_regular(ctx.clone(), scope.clone(), holder);
                 state.running = Some(tokio::spawn(round.boxed()));
             }
         }
@@ -114,16 +123,18 @@ impl Rounds {
     async fn collect(&mut self, ctx: &Context) -> Result<()> {
         let mut results = Vec::new();
         for (key, state) in &mut self.states {
-            let Some(result) = state.running.as_mut().and_then(FutureExt::now_or_never) else {
+            let Some(ended) = state.running.as_mut().and_then(FutureExt::now_or_never) else {
                 continue;
             };
-            let result = result.unwrap_or_else(|panic| Err(Error::internal(panic)));
+            let Ended { result, watch } = ended
+                .unwrap_or_else(|panic| Ended { result: Err(Error::internal(panic)), watch: None });
 
             let pause = BACKOFF.after(state.retry.unwrap_or_default());
             *state = State {
                 running: None,
                 ended: Some(ctx.started.elapsed()),
                 retry: result.is_err().then_some(pause),
+                watch,
             };
             results.push((*key, result));
         }
@@ -147,7 +158,14 @@ impl State {
         }
 
         let is_current = |replica: &Replica| {
-            scope.current(replica).is_some() && (replica.is_in_sync() || !scope.is_synchronous())
+            if !scope.is_synchronous() {
+                return scope.current(replica).is_some();
+            }
+
+            // The mirror only carries the writes to the disks.
+            scope.has_all_writes(replica)
+                && scope.has_all_snapshots(replica)
+                && !self.watch.as_ref().is_some_and(Watch::has_seen_change)
         };
         let is_missing = !scope.replicas.iter().any(|one| one.node == holder && is_current(one));
         let is_early = is_missing || mirror::is_long(ctx, scope.id(), holder);
@@ -194,6 +212,12 @@ async fn reachable<'a>(
         }
     }
     Ok(all)
+}
+
+/// Runs a round that is due. The watch begins first, so each change is either in the point or starts another round.
+async fn run_regular(ctx: Context, scope: Scope, holder: OtherMember) -> Ended {
+    let watch = Watch::begin(&ctx, &scope).await;
+    Ended { result: run(ctx, scope, holder, Occasion::Regular).await, watch }
 }
 
 /// Runs one round under the lock of its replica, logs the result and notes the cost.

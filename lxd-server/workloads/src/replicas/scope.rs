@@ -114,11 +114,20 @@ impl Scope {
         self.is_synchronous() && replica.is_in_sync() && self.current(replica).is_some()
     }
 
-    /// Returns the latest time up to which a replica has all data, if it is complete.
+    /// Returns whether a replica has exactly the present snapshots of all volumes.
+    pub(super) fn has_all_snapshots(&self, replica: &Replica) -> bool {
+        let Some(held) = self.current(replica) else { return false };
+        held.volumes.iter().zip(&self.volumes).all(|(copy, one)| copy.snapshots == one.snapshots)
+    }
+
+    /// Returns whether a mirror vouches for the disks in a replica. A machine that is stopped has none.
+    pub fn is_mirrored(&self, replica: &Replica) -> bool {
+        self.report.is_some_and(|report| report.is_running) && self.has_all_writes(replica)
+    }
+
+    /// Returns the latest time up to which a replica has the data of all disks, if it is complete.
     pub fn taken(&self, replica: &Replica, now: Timestamp) -> Option<Timestamp> {
-        // Without a guest, no mirror vouches for the disks.
-        let is_running = self.report.is_some_and(|report| report.is_running);
-        if is_running && self.has_all_writes(replica) { Some(now) } else { replica.taken }
+        if self.is_mirrored(replica) { Some(now) } else { replica.taken }
     }
 
     /// Returns the contents of a replica, if a failover can use them. No change of the instance prevents that.

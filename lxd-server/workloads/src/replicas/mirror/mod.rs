@@ -7,8 +7,10 @@ mod link;
 mod parts;
 pub mod tails;
 mod task;
+mod watch;
 
 pub use task::{Mirrors, end_all};
+pub(super) use watch::Watch;
 
 use super::holder::replaced;
 use super::scope::{self, Scope};

@@ -10,10 +10,12 @@ mod receive;
 mod tail;
 #[cfg(test)]
 mod tests;
+mod unmirrored;
 mod zfs;
 
 pub use capture::{Capture, Source};
 pub use tail::{Replay, SEGMENT_BYTES, Tails};
+pub use unmirrored::Unmirrored;
 
 use std::fs;
 use std::io::ErrorKind;
