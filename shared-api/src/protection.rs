@@ -10,6 +10,10 @@ use crate::paths;
 use crate::projects::DEFAULT;
 use crate::volumes::CUSTOM;
 
+/// The data that a synchronous replica may lack, as the end of a sentence.
+pub const UNMIRRORED: &str =
+    "snapshots and changes of the TPM and the UEFI variables since the last round";
+
 /// A named set of keys for snapshots, replicas and backups.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -184,6 +188,9 @@ pub struct Failover {
     pub to: String,
     /// The upper bound of the seconds of data that the new member lacks.
     pub loss: u64,
+    /// Whether `loss` only covers the disks of a machine. Its other data is that of the last round.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub disks_only: bool,
     /// The snapshot with the newer data of the former member. It is empty until such a snapshot exists.
     pub snapshot: String,
     /// Whether the former member has yet to deliver its newer data.
@@ -200,6 +207,7 @@ impl Failover {
     /// Describes the lost data and the other effects, as the end of a sentence.
     pub fn consequences(&self) -> String {
         let mut parts = vec![match self.loss {
+            0 if self.disks_only => format!("its disks lost no data, but it may lack {UNMIRRORED}"),
             0 => "no data was lost".to_owned(),
             loss => format!("at most {loss} seconds of data were lost"),
         }];
@@ -245,6 +253,9 @@ pub struct PlannedFailover {
     /// The custom volumes that the replica lacks, and that the failover therefore detaches.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub lacks: Vec<String>,
+    /// Whether `loss` only covers the disks of a machine. Its other data is that of the last round.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub disks_only: bool,
 }
 
 /// A request to suspend automatic failovers.
@@ -269,7 +280,7 @@ pub struct Suspension {
 /// Describes the loss of a failover. It is an upper bound, so it is not rounded to larger units.
 pub fn describe_loss(seconds: u64) -> String {
     match seconds {
-        0 => "none".to_owned(),
+        0 => "none on the disks".to_owned(),
         1 => "at most 1 second".to_owned(),
         _ => format!("at most {seconds} seconds"),
     }

@@ -139,6 +139,7 @@ fn a_failover_keeps_all_acknowledged_writes_to_all_disks() -> Outcome {
     let _held = hold_rounds(&one, two.ctx().node.id());
     store(&one, ROOT, 1, 3);
     store(&one, DATA, 2, 4);
+    assert_eq!(two.get(&format!("{FAILOVER}?member=node1"))?[0]["disks_only"], true);
     two.restart();
     one.power_off();
 
@@ -146,6 +147,9 @@ fn a_failover_keeps_all_acknowledged_writes_to_all_disks() -> Outcome {
     assert_eq!([read(&two, ROOT, 0), read(&two, ROOT, 1), read(&two, DATA, 2)], [1, 3, 4]);
     assert_eq!(two.snapshots(WEB)?, ["first"]);
     assert_eq!(status(&two, "web")["last_failover"]["loss"], 0);
+
+    let reported = warnings(&two, "Instance failed over")?.concat();
+    assert!(reported.contains(shared_api::protection::UNMIRRORED), "{reported}");
     Ok(())
 }
 

@@ -7,7 +7,7 @@ use reqwest::Method;
 use shared_api::instances::{
     Instance, InstanceFull, InstanceSnapshot, InstanceState, InstanceStateNetwork,
 };
-use shared_api::protection::{Failover, Moment, Protection, describe_loss};
+use shared_api::protection::{Failover, Moment, Protection, UNMIRRORED, describe_loss};
 use shared_api::{extensions, paths};
 
 use super::human;
@@ -109,13 +109,16 @@ fn protection(text: &mut String, protection: &Protection) -> std::fmt::Result {
     for problem in protect::problems(protection) {
         writeln!(text, "  Problem: {problem}")?;
     }
-    let Some(Failover { date, from, to, loss, snapshot, pending, problem, lacks }) =
+    let Some(Failover { date, from, to, loss, disks_only, snapshot, pending, problem, lacks }) =
         &protection.last_failover
     else {
         return Ok(());
     };
     writeln!(text, "  Last failover: {}, from {from} to {to}", minute(*date))?;
     writeln!(text, "  Data lost: {}", describe_loss(*loss))?;
+    if *disks_only {
+        writeln!(text, "  Possibly lost: {UNMIRRORED}")?;
+    }
     for volume in lacks {
         writeln!(text, "  Detached volume: {volume} (missing in the replica)")?;
     }

@@ -4,7 +4,7 @@ use anyhow::{Context as _, bail, ensure};
 use clap::ArgGroup;
 use shared_api::operations::Operation;
 use shared_api::paths;
-use shared_api::protection::{FailoverPost, PlannedFailover, describe_loss};
+use shared_api::protection::{FailoverPost, PlannedFailover, UNMIRRORED, describe_loss};
 
 use crate::client::Client;
 use crate::context::Context;
@@ -84,6 +84,9 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
                 one.problem
             ))?;
         }
+        if one.disks_only {
+            ctx.ui.remark(format_args!("It may lack {UNMIRRORED}"))?;
+        }
         for volume in &one.lacks {
             ctx.ui.remark(format_args!(
                 "Its replica lacked the volume {volume}, which was detached"
@@ -150,12 +153,16 @@ fn render(plan: &[PlannedFailover]) -> anyhow::Result<String> {
 
 fn rows(plan: &[PlannedFailover]) -> Rows {
     let row = |one: &PlannedFailover| {
-        let PlannedFailover { project, name, target, starts, loss, mut reason, problem, lacks } =
-            one.clone();
+        let PlannedFailover {
+            project, name, target, starts, loss, mut reason, problem, lacks, ..
+        } = one.clone();
         if reason.is_empty() {
             let lack = format!("The replica lacks these volumes: {}", lacks.join(", "));
             let lack = if lacks.is_empty() { "" } else { &lack };
             format!("{problem}\n{lack}").trim().clone_into(&mut reason);
+        }
+        if one.disks_only {
+            reason = format!("{reason}\nIt may lose {UNMIRRORED}").trim().to_owned();
         }
         let (action, loss) = match (stays_down(one), starts) {
             (true, _) => ("STAY DOWN", String::new()),

@@ -208,6 +208,10 @@ from: string, to: string,
  */
 loss: number,
 /**
+ * Whether `loss` only covers the disks of a machine. Its other data is that of the last round.
+ */
+disks_only?: boolean,
+/**
  * The snapshot with the newer data of the former member. It is empty until such a snapshot exists.
  */
 snapshot: string,
@@ -758,7 +762,11 @@ problem?: string,
 /**
  * The custom volumes that the replica lacks, and that the failover therefore detaches.
  */
-lacks?: Array<string>, };
+lacks?: Array<string>,
+/**
+ * Whether `loss` only covers the disks of a machine. Its other data is that of the last round.
+ */
+disks_only?: boolean, };
 
 /**
  * A named set of keys for snapshots, replicas and backups.

@@ -299,6 +299,7 @@ pub(crate) async fn take(
                 let stored = ctx.db.read(|tx| failovers::of_instance(tx, instance)).await;
                 if let Some(stored) = stored.ok().and_then(|mut all| all.pop()) {
                     outcome.loss = stored.summary.loss;
+                    outcome.disks_only = stored.summary.disks_only;
                     outcome.lacks = stored.summary.lacks;
                 }
 

@@ -76,6 +76,7 @@ impl Handover {
             pending: true,
             problem: problems.join(". "),
             lacks: arrival.lacks.clone(),
+            disks_only: replica.is_some_and(|one| scope.is_mirrored(one)),
         };
         let failover = Failover { id: self.id, instance: row.id, node: row.node, summary, remains };
 

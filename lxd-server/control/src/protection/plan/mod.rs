@@ -95,6 +95,7 @@ impl Step {
             target: target.map(|target| target.name.clone()).unwrap_or_default(),
             starts: target.is_some() && self.starts(),
             loss: replica.map_or(0, |target| seconds_since(target.taken, clock::now())),
+            disks_only: replica.is_some_and(|target| target.taken == Timestamp::MAX),
             reason: self.reason.clone(),
             problem: self.loss_of_quorum.clone().or_else(|| target?.problem()).unwrap_or_default(),
             lacks: target.map(|target| target.lacks.clone()).unwrap_or_default(),
