@@ -2,7 +2,7 @@
 
 use super::mirror::tails;
 use super::shared;
-use super::{labels, replica_lock, store, store_error};
+use super::{attributes, labels, replica_lock, store, store_error};
 use base::failpoint::reached;
 use base::id::{InstanceId, MemberId, PointId, SnapshotId, TemporaryId};
 use futures::StreamExt;
@@ -251,7 +251,10 @@ impl Receiver<'_> {
         let is_in_sync = new.is_in_sync && (taken.is_some() || old.is_in_sync());
         let contents = Some(Contents { is_in_sync, ..new });
         let taken = taken.or(old.taken);
-        let new = Replica { contents, taken, ..Replica::new(old.instance, old.node) };
+
+        // The attributes that the former point lacks count as missing until the new one is settled.
+        let error = attributes::lost(self.ctx, old).await?.unwrap_or_default();
+        let new = Replica { contents, taken, error, ..Replica::new(old.instance, old.node) };
         let committed = self.ctx.db.write_idempotent(|tx| {
             self.replica(tx)?;
             replicas::store(tx, &new)
@@ -261,6 +264,7 @@ impl Receiver<'_> {
 
         // The former point is also deleted if the pool has no room for the label.
         let labelled = labels::record(self.ctx, &new).await;
-        self.settle(&new).await.and(labelled)
+        self.settle(&new).await?;
+        attributes::record(self.ctx, &new).await.and(labelled)
     }
 }

@@ -5,6 +5,7 @@
 //! volumes. Complete points are only deleted by the rule of `retention`, and `labels` protect them from an older database.
 
 pub mod activation;
+pub mod attributes;
 mod cleanup;
 pub mod holder;
 mod holders;

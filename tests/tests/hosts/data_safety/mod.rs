@@ -1,5 +1,6 @@
 //! Operations only destroy the data that they have created or that the user has named.
 
+mod attributes;
 mod model;
 mod protected;
 mod random_steps;
@@ -130,6 +131,15 @@ fn waiting_and_failing_requests_keep_the_snapshots() -> Result<()> {
     }
     ensure!(state()? == renamed, "{}", state()?);
     rack.finish()
+}
+
+/// Runs a round for the only instance of a cluster on its member.
+fn replicate(owner: &Host) -> Result<()> {
+    let api = Api::of(owner);
+    let query = json!({"database": "global", "query": "SELECT id FROM instances"});
+    let id = api.post("/internal/sql", &query)?["Results"][0]["rows"][0][0].take();
+
+    api.post(&format!("/internal/test/rounds/{id}"), &json!({})).map(drop)
 }
 
 /// Runs commands in the folder of a host until one fails.

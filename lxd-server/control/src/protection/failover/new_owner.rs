@@ -171,7 +171,7 @@ impl Takeover {
 
         // The write checks everything again, because the owner may have returned or a rollback may have begun. If its
         // answer is lost, the rollback reads the outcome before it touches the volumes.
-        let new = Handover::to(node);
+        let new = Handover::to(node).with_loss(app_replicas::attributes::lost(ctx, replica).await?);
         let written = ctx.db.write_idempotent(|tx| {
             let present = self.check_owner(tx)?;
             let row = self.usable_replica(tx, &present, node)?;

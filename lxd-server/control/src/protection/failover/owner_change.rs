@@ -27,12 +27,19 @@ pub(crate) struct Handover {
     node: MemberId,
     /// The first id for changed devices.
     device_id: i64,
+    /// The description of data that the replica could not store.
+    loss: Option<String>,
 }
 
 impl Handover {
     /// Returns a failover to a member at the present time.
     pub(crate) fn to(node: MemberId) -> Self {
-        Self { id: FailoverId::random(), date: clock::now(), node, device_id: new_id() }
+        Self { id: FailoverId::random(), date: clock::now(), node, device_id: new_id(), loss: None }
+    }
+
+    /// Makes the report of the failover name data that the replica could not store.
+    pub(crate) fn with_loss(self, loss: Option<String>) -> Self {
+        Self { loss, ..self }
     }
 
     /// Hands over the instance. Without a replica, the new owner has all its data.
@@ -78,7 +85,12 @@ impl Handover {
             lacks: arrival.lacks.clone(),
             disks_only: replica.is_some_and(|one| scope.is_mirrored(one)),
         };
-        let failover = Failover { id: self.id, instance: row.id, node: row.node, summary, remains };
+        let mut failover =
+            Failover { id: self.id, instance: row.id, node: row.node, summary, remains };
+        if let Some(loss) = &self.loss {
+            let problem = &mut failover.summary.problem;
+            *problem = if problem.is_empty() { loss.clone() } else { format!("{loss}. {problem}") };
+        }
 
         failovers::take_over(tx, &failover, self.node, &arrived)?;
         if row.devices != scope.instance.row.devices {

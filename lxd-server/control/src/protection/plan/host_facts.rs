@@ -19,6 +19,7 @@ use lxd_resources::model::problems;
 use lxd_resources::networks::ovn::{self, Databases};
 use lxd_resources::{owned, pools};
 use lxd_workloads::instances::{self as app_instances, Rehearsal, needs_ovn, outages, state};
+use lxd_workloads::replicas::attributes;
 use lxd_workloads::replicas::scope::{self, Scope};
 use serde::{Deserialize, Serialize};
 use shared_api::paths;
@@ -74,7 +75,7 @@ pub(crate) enum Forecast {
     /// The member has not answered.
     #[default]
     Unchecked,
-    /// The instance starts, but lacks memory or cannot be reached.
+    /// The instance starts, but lacks memory or extended attributes, or cannot be reached.
     Impaired(String),
     /// The member takes over the data, and the instance stays stopped.
     NoStart(String),
@@ -212,6 +213,12 @@ async fn as_target(
         && let Err(error) = rehearsal.check(&scope.instance).await
     {
         return Ok(Forecast::NoStart(error.chain()));
+    }
+
+    if let Some(replica) = replica
+        && let Some(loss) = attributes::lost(ctx, replica).await?
+    {
+        return Ok(Forecast::Impaired(loss));
     }
 
     let shortage = ctx.db.read_local(|tx| app_instances::shortage_on(tx, &scope.instance, node));

@@ -26,7 +26,7 @@ pub struct Replica {
     pub taken: Option<Timestamp>,
     /// The only round or takeover that may change the contents.
     pub pending: Option<PointId>,
-    /// The error of the latest round, or empty.
+    /// The error of the latest round, or empty. The commit of a round replaces it.
     pub error: String,
 }
 

@@ -7,7 +7,7 @@ use crate::instances::state;
 use crate::replicas::activation::Activation;
 use crate::replicas::round::{Occasion, Round};
 use crate::replicas::scope::{self, Scope};
-use crate::replicas::{holder, live_move_lock, replica_lock};
+use crate::replicas::{attributes, holder, live_move_lock, replica_lock};
 use crate::volumes::companions::Arriving;
 use base::id::{InstanceId, MemberId, PointId};
 use futures::FutureExt;
@@ -57,7 +57,11 @@ impl<'a> Holder<'a> {
         let updated =
             Round::new(ctx, id, member, Occasion::Regular).run(&read().await?).boxed().await;
         progress.check_cancelled()?;
-        Ok(updated.is_ok().then_some(Self { ctx, id, member, mirrored: None, _locked }))
+
+        // A replica that lacks extended attributes has an error after a successful round.
+        let replica = ctx.db.read(|tx| replicas::get(tx, id, member.id)).await?;
+        let works = updated.is_ok() && replica.is_some_and(|one| one.error.is_empty());
+        Ok(works.then_some(Self { ctx, id, member, mirrored: None, _locked }))
     }
 
     /// Brings a replica on the receiver in sync with a running machine. If the machine does not need that replica, it is
@@ -161,6 +165,10 @@ impl Arrival<'_> {
         }
 
         holder::settle(ctx, &replica).await?;
+        if let Some(loss) = attributes::lost(ctx, &replica).await? {
+            return Err(Error::invalid(loss));
+        }
+
         let claims = std::iter::once(claim).chain(companions.iter().map(|one| &one.claim)).cloned();
         let used = UsedReplica {
             place,

@@ -127,7 +127,7 @@ impl Outcome {
         match replicas::get(tx, self.instance, self.holder)?.filter(has_point) {
             Some(replica) if is_owner => {
                 let taken = replica.taken.max(Some(self.taken));
-                replicas::store(tx, &Replica { taken, error: String::new(), ..replica })
+                replicas::store(tx, &Replica { taken, ..replica })
             }
             _ => Ok(()),
         }

@@ -11,19 +11,12 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::OFlags;
 
+use super::incomplete::Incomplete;
 use super::section::{self, Action, Change, Expected, block_length};
 use crate::storage::Error;
 use crate::storage::volumes::subvolume::{self, Nested};
 use crate::storage::volumes::tree::shared::Shared;
-use crate::storage::volumes::tree::{Handle, Stored, Tree, holes};
-
-/// The number of files that [`Incomplete`] names.
-const NAMED_MAX: usize = 10;
-
-/// The first files of a section whose extended attributes the file system cannot store. A replica is still more useful
-/// than none, but the original of a move or a copy may be deleted.
-#[derive(Default)]
-pub(crate) struct Incomplete(Vec<PathBuf>);
+use crate::storage::volumes::tree::{Handle, Tree, holes};
 
 /// The file to which blocks are written.
 struct Selected {
@@ -38,10 +31,12 @@ struct Place {
     path: PathBuf,
 }
 
-/// Applies the next section. Shared files are copied before they change.
+/// Applies the next section, and returns the updated list of `incomplete` entries. Shared files are copied before they
+/// change.
 pub(crate) fn section(
     tree: &Tree,
     mut shared: Shared,
+    mut incomplete: Incomplete,
     from: &mut dyn Read,
 ) -> Result<Incomplete, Error> {
     if tree.has_subvolumes {
@@ -49,7 +44,6 @@ pub(crate) fn section(
     }
 
     let mut selected = None;
-    let mut incomplete = Incomplete::default();
     while let Some(change) = section::read(from).map_err(|_| Error::Interrupted)? {
         let failed = |error| tree.failed("update", &change.path, error);
         if let Action::Expect(expected) = change.action {
@@ -60,24 +54,6 @@ pub(crate) fn section(
     }
 
     Ok(incomplete)
-}
-
-impl Incomplete {
-    /// Returns an error that names the files, if there are any.
-    pub(crate) fn reject(self) -> Result<(), Error> {
-        if self.0.is_empty() {
-            return Ok(());
-        }
-
-        let names = Vec::from_iter(self.0.iter().map(|path| format!("{path:?}")));
-        Err(Error::LostAttributes(names.join(", ")))
-    }
-
-    fn add(&mut self, path: &OsStr) {
-        if self.0.len() < NAMED_MAX {
-            self.0.push(path.into());
-        }
-    }
 }
 
 /// Returns [`Error::NoBase`] if a tree lacks an entry.
@@ -97,6 +73,10 @@ fn apply(
     incomplete: &mut Incomplete,
 ) -> io::Result<()> {
     let Change { path, action, data } = change;
+    if action.deletes_entry() {
+        incomplete.remove(path.as_ref());
+    }
+
     match action {
         Action::Expect(_) => {}
         Action::Remove => {
@@ -133,10 +113,8 @@ fn apply(
             }
         }
         Action::Attributes(attributes) => {
-            if let Some(found) = tree.find(path)?
-                && found.set_attributes(attributes)? != Stored::All
-            {
-                incomplete.add(path);
+            if let Some(found) = tree.find(path)? {
+                incomplete.update(path.as_ref(), found.set_attributes(attributes)?);
             }
         }
         Action::Lock if tree.has_subvolumes => {

@@ -63,6 +63,21 @@ pub(crate) enum Expected {
     File { size: u64 },
 }
 
+impl Action {
+    /// Returns whether the action deletes or replaces the entry at its path.
+    pub(super) fn deletes_entry(&self) -> bool {
+        matches!(
+            self,
+            Self::Remove
+                | Self::Directory
+                | Self::Subvolume
+                | Self::Special(_)
+                | Self::Create { .. }
+                | Self::Link { .. }
+        )
+    }
+}
+
 /// Writes a change.
 pub(crate) fn write(
     to: &mut dyn Write,

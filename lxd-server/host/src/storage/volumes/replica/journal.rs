@@ -11,6 +11,7 @@ use base::id::PointId;
 
 use super::{Store, exists};
 use crate::storage::volumes::changes::apply;
+use crate::storage::volumes::changes::incomplete::Incomplete;
 use crate::storage::volumes::changes::section::{self, Action, Change};
 use crate::storage::volumes::flush;
 use crate::storage::volumes::tree::Tree;
@@ -93,9 +94,11 @@ pub(super) fn settle(store: &Store, point: PointId) -> Result<(), Error> {
     }
 
     let tree = Tree::open(&target, store.is_btrfs())?;
+    let mut incomplete = Incomplete::load(&store.incomplete(base))?;
     while !sections.fill_buf().map_err(Error::host("read", &path))?.is_empty() {
-        apply::section(&tree, Shared::default(), &mut sections)?;
+        incomplete = apply::section(&tree, Shared::default(), incomplete, &mut sections)?;
     }
+    incomplete.save(&store.incomplete(point))?;
 
     flush::file_system(folder)?;
     fs::remove_file(&path).map_err(Error::host("remove", &path))?;

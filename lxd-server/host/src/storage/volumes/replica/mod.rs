@@ -71,6 +71,7 @@ pub struct Part {
 /// | `POINT` | The received files, or the sender's snapshot in btrfs or ZFS. Both are volumes of the pool's driver. |
 /// | `POINT.manifest` | The sender's description of the files that the receiver has. |
 /// | `POINT.journal` | Received changes that are not yet applied to their base. |
+/// | `POINT.incomplete` | The received files whose extended attributes the pool could not store, if there are any. |
 /// | `POINT.altered` | The mark of files to which a part of their tail was applied. |
 /// | `POINT.UUID` | Temporary data. |
 #[derive(Clone, Debug)]
@@ -139,6 +140,10 @@ impl Store {
 
     fn journal(&self, point: PointId) -> PathBuf {
         self.tree(point).with_extension("journal")
+    }
+
+    fn incomplete(&self, point: PointId) -> PathBuf {
+        self.tree(point).with_extension("incomplete")
     }
 
     fn alteration(&self, point: PointId) -> PathBuf {

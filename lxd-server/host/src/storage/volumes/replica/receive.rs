@@ -6,6 +6,7 @@ use tokio::io::AsyncRead;
 use super::{Format, Part, Store, exists, journal, native, zfs};
 use crate::storage::driver::{self, Kind};
 use crate::storage::volumes::changes::apply;
+use crate::storage::volumes::changes::incomplete::Incomplete;
 use crate::storage::volumes::tree::Tree;
 use crate::storage::volumes::tree::shared::Shared;
 use crate::storage::volumes::{Claim, Draft, bridge, flush, rename, rename_once};
@@ -72,6 +73,11 @@ impl Store {
         blocking(move || journal::settle(&store, point)).await
     }
 
+    /// Names the first files of a settled point whose extended attributes the pool could not store, if there are any.
+    pub fn incomplete_files(&self, point: PointId) -> Result<Option<String>, Error> {
+        Incomplete::names_in(&self.incomplete(point))
+    }
+
     /// Turns a committed point into a claimed volume or snapshot. In a `dir` pool, the point leaves the store.
     pub async fn activate(
         &self,
@@ -135,8 +141,13 @@ impl Store {
         }
 
         let tree = Tree::open(&self.tree(part.point), self.is_btrfs())?;
-        bridge::consume(from, move |from| apply::section(&tree, Shared::default(), from).map(drop))
-            .await
+        let former = self.incomplete(part.base.filter(|_| part.number == 0).unwrap_or(part.point));
+        let present = self.incomplete(part.point);
+        let applied = bridge::consume(from, move |from| {
+            apply::section(&tree, Shared::default(), Incomplete::load(&former)?, from)?
+                .save(&present)
+        });
+        applied.await
     }
 
     /// Creates the volume to which the sections of a point are applied.

@@ -14,6 +14,7 @@ use crate::programs;
 use crate::storage::driver::{self, Kind};
 use crate::storage::volumes::archive::foreign::{Guard, Limits};
 use crate::storage::volumes::archive::tarball;
+use crate::storage::volumes::changes::incomplete::Incomplete;
 use crate::storage::volumes::changes::{apply, btrfs};
 use crate::storage::volumes::frames::Reader;
 use crate::storage::volumes::legacy::checksums::Checksums;
@@ -256,7 +257,9 @@ impl<'a> Incoming<'a> {
 
         let shared = self.find_shared(root).await?;
         let tree = Tree::open(root, matches!(self.driver, Kind::Btrfs))?;
-        let apply = move |from: &mut dyn io::Read| apply::section(&tree, shared, from)?.reject();
+        let apply = move |from: &mut dyn io::Read| {
+            apply::section(&tree, shared, Incomplete::default(), from)?.reject()
+        };
         let applied = bridge::consume_frames(frames, apply).await;
 
         // A write to the volume also changes a linked base, and this error names the file.
