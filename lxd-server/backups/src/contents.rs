@@ -147,6 +147,11 @@ impl Contents {
         self.users.iter().map(|id| data_lock(id.volume())).chain(volumes).collect()
     }
 
+    /// Returns the pools of the volumes.
+    pub(super) fn pools(&self) -> Vec<Pool> {
+        self.sources.iter().map(|source| source.pool.clone()).collect()
+    }
+
     /// Returns an error if a volume has changed before its lock was taken.
     pub(super) async fn require_unchanged(&self, ctx: &Context) -> Result<()> {
         let read = ctx.db.read(|tx| {

@@ -168,7 +168,7 @@ impl Writer<'_> {
 
         let view = ctx.jobs.run(ctx, "Backing up", contents.data_locks(), async |job| {
             contents.require_unchanged(ctx).await?;
-            pause::during(ctx, job, &contents.users, contents.view()).await
+            pause::during(ctx, job, &contents.users, &contents.pools(), contents.view()).await
         });
         let view = view.await?;
 
@@ -194,7 +194,7 @@ impl Writer<'_> {
         let in_time = ctx.jobs.run(ctx, "Backing up", contents.data_locks(), async |job| {
             contents.require_unchanged(ctx).await?;
             let limited = async { Ok(timeout(BACKUP_PAUSE_MAX, &mut pass).await) };
-            pause::during(ctx, job, &contents.users, limited).await
+            pause::during(ctx, job, &contents.users, &contents.pools(), limited).await
         });
         if let Ok(stored) = in_time.await? {
             return stored;

@@ -234,6 +234,12 @@ pub const UNSCHEDULED_FAILURE_WARNING: Duration = Duration::from_secs(24 * 3600)
 pub const FAILOVER_WARNING: Duration = Duration::from_secs(24 * 3600);
 /// Time for which a backup pauses the instances of a pool without snapshots.
 pub const BACKUP_PAUSE_MAX: Duration = Duration::from_secs(60);
+/// Attempts to pause an instance while none of its processes has a write lease on a file.
+pub const FILE_LEASE_ATTEMPTS_MAX: u32 = 50;
+/// Time after which no such attempt or wait begins. The kernel ends each wait after `fs.lease-break-time`.
+pub const FILE_LEASE_TIMEOUT: Duration = Duration::from_secs(60);
+/// Leased files that one attempt recalls, and that a job keeps open.
+pub const FILE_LEASES_MAX: usize = 1000;
 /// Time for which work waits for a foreign lock of a repository. restic considers a lock stale after 30 minutes.
 pub const REPOSITORY_LOCK_WAIT: Duration = Duration::from_secs(35 * 60);
 /// Time that the receiver of a notification has for one delivery.

@@ -457,7 +457,7 @@ fn of_process(pid: i32) -> Result<Vec<Cgroup>> {
 }
 
 /// Returns the id of the container in which a process runs.
-pub(crate) fn container_of(pid: i32) -> Result<Option<String>> {
+pub fn container_of(pid: i32) -> Result<Option<String>> {
     let groups = of_process(pid)?;
     // A container can only create cgroups below its own, so the first name counts.
     Ok(groups.iter().find_map(|group| {

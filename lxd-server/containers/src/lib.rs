@@ -71,7 +71,7 @@ mod watch;
 
 pub use apparmor::no_apparmor;
 pub use bridge_vlans::carry_vlans;
-pub use cgroup::{Usage, priority};
+pub use cgroup::{Usage, container_of, priority};
 pub use console::Console;
 pub use container::Container;
 pub use crash::Crash;

@@ -104,7 +104,7 @@ impl<'a> Copying<'a> {
             let job = tokio::spawn(async move {
                 ctx.jobs
                     .run(&ctx, "Copying", [], async |job| {
-                        pause::during(&ctx, job, &ids, step).await
+                        pause::during(&ctx, job, &ids, &[], step).await
                     })
                     .await
             });

@@ -7,6 +7,7 @@ pub mod delete;
 pub mod download;
 pub mod exports;
 pub mod failed_over;
+pub(crate) mod file_leases;
 pub mod foreign;
 pub mod link;
 pub mod migration;

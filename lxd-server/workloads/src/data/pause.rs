@@ -1,9 +1,11 @@
 //! Pausing instances while their files are copied. Overlapping jobs share a pause, which lasts until the last one ends.
 
+use super::file_leases::FileLeases;
 use super::shared;
 use base::id::InstanceId;
 use futures::FutureExt;
 use host::instance::Control;
+use host::storage::Pool;
 use lxd_member::context::Context;
 use lxd_member::error::{Error, Result};
 use lxd_member::jobs::{Job, Locked, Object, Undo};
@@ -23,21 +25,20 @@ pub(crate) struct Pause {
 
 /// Runs a step of a job while the processes of instances are paused. Files that change while they are copied would be
 /// damaged or missing. The caller has locked the instances or their volumes, so that none of them starts.
+///
+/// The step can open the files of the instances in `pools` without waiting for a paused process.
 pub async fn during<T>(
     ctx: &Context,
     job: &mut Job,
     ids: &[InstanceId],
+    pools: &[Pool],
     step: impl Future<Output = Result<T>>,
 ) -> Result<T> {
-    let mut shares = Vec::new();
-    for &id in BTreeSet::from_iter(ids) {
-        shares.push(Share::take(ctx, job, id).boxed().await?);
-    }
+    let mut leases = FileLeases::new(ctx, ids, pools);
+    let shares = begin(ctx, job, ids, &mut leases).boxed().await?;
 
     let done = step.await;
-    for share in shares {
-        share.release(ctx, job).boxed().await?;
-    }
+    end(ctx, job, shares).boxed().await?;
     done
 }
 
@@ -115,6 +116,36 @@ impl Share {
         drop(users);
         job.forget(&Unpause(id))
     }
+}
+
+/// Pauses instances at a moment at which their processes have no leases on files.
+async fn begin(
+    ctx: &Context,
+    job: &mut Job,
+    ids: &[InstanceId],
+    leases: &mut FileLeases<'_>,
+) -> Result<Vec<Share>> {
+    loop {
+        leases.recall().await?;
+
+        let mut shares = Vec::new();
+        for &id in BTreeSet::from_iter(ids) {
+            shares.push(Share::take(ctx, job, id).await?);
+        }
+
+        // A process can take another lease until it is paused.
+        if leases.are_returned().await? {
+            return Ok(shares);
+        }
+        end(ctx, job, shares).await?;
+    }
+}
+
+async fn end(ctx: &Context, job: &mut Job, shares: Vec<Share>) -> Result<()> {
+    for share in shares {
+        share.release(ctx, job).await?;
+    }
+    Ok(())
 }
 
 async fn resume(ctx: &Context, id: InstanceId) -> Result<()> {

@@ -316,7 +316,7 @@ async fn take(
             draft.await.map_err(|error| host_error(&error))
         };
         let users = Vec::from_iter(users.iter().filter_map(|user| user.instance));
-        let draft = pause::during(ctx, job, &users, copy).await?;
+        let draft = pause::during(ctx, job, &users, std::slice::from_ref(&pool), copy).await?;
         draft.complete().await.map_err(|error| host_error(&error))?;
 
         let node = ctx.node.id();

@@ -1,6 +1,7 @@
 //! Operations only destroy the data that they have created or that the user has named.
 
 mod attributes;
+mod file_leases;
 mod model;
 mod protected;
 mod random_steps;

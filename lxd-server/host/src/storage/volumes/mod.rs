@@ -11,6 +11,7 @@ mod changes;
 mod claim;
 pub(super) mod dir;
 mod draft;
+pub mod file_leases;
 pub mod flush;
 mod frames;
 mod legacy;

@@ -21,6 +21,7 @@ use lxd_resources::model::locks::{data_lock, instance_lock, volume_lock};
 use lxd_resources::model::volume_users;
 use lxd_resources::pools::{mounted_pool, no_pool};
 use std::path::PathBuf;
+use std::slice;
 use tokio::io::{AsyncReadExt, DuplexStream};
 
 /// Bytes between the program that reads the files and the connection.
@@ -98,7 +99,7 @@ impl LocalVolume {
                 continue;
             }
             let copied = ctx.jobs.run(ctx, "Copying volume", [data_lock(self.id)], async |job| {
-                pause::during(ctx, job, &self.users, copy).await
+                pause::during(ctx, job, &self.users, slice::from_ref(pool), copy).await
             });
             copied.await?.complete().await.map_err(host)?;
         }
@@ -263,11 +264,11 @@ pub(crate) async fn read_volumes(
     }
 
     let done = ctx.jobs.run(ctx, "Reading volume", [data_lock(source.id)], async |job| {
-        let prepared = pause::during(ctx, job, users, prepare).await?;
+        let prepared = pause::during(ctx, job, users, &[], prepare).await?;
         let read = read(&prepared);
         let done = match prepared.is_copy() {
             true => read.await,
-            false => pause::during(ctx, job, users, read).await,
+            false => pause::during(ctx, job, users, slice::from_ref(pool), read).await,
         };
         prepared.delete().await.map_err(|error| host_error(&error))?;
         done

@@ -91,7 +91,7 @@ impl Sender<'_> {
             volumes::prepare(&pool, &source.volume, &request.parts, request.id).await.map_err(host)
         };
         // The pause lets writes in progress finish.
-        let outgoing = pause::during(ctx, self.job, &[id], prepare).await?;
+        let outgoing = pause::during(ctx, self.job, &[id], &[], prepare).await?;
         sent.push(outgoing).await.map_err(host)?;
         match ended.run_until_cancelled(sent.send(round, request.format, to)).await {
             // The receiver has given up, and reports its reason.

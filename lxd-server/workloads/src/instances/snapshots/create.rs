@@ -85,7 +85,7 @@ pub(super) async fn take(
             reached("snapshot: copied");
             Ok(draft)
         };
-        let draft = pause::during(ctx, job, &[id], copy).await?;
+        let draft = pause::during(ctx, job, &[id], std::slice::from_ref(&pool), copy).await?;
         draft.complete().await.map_err(|error| host_error(&error))?;
 
         let node = ctx.node.id();

@@ -8,13 +8,15 @@ use super::scope::{self, Scope};
 use super::sender::{Base, Sender};
 use super::shared;
 use super::tracking::{self, Tracked};
-use super::{pause_lock, retention, store, store_error};
+use super::{pause_lock, pool, retention, store, store_error};
+use crate::data::file_leases::FileLeases;
 use crate::data::pause;
 use base::clock;
 use base::id::{InstanceId, MemberId, PointId, SnapshotId};
 use base::limits::{FIRST_ROUNDS_MAX, ROUNDS_MAX};
 use futures::FutureExt;
 use host::instance::Mark;
+use host::storage::Pool;
 use host::storage::volumes::replica::{Capture, Part, Source};
 use jiff::Timestamp;
 use lxd_member::context::Context;
@@ -276,15 +278,21 @@ impl<'a> Round<'a> {
         let base = held.filter(|_| usage == Base::Used);
         let mut volumes = scope.volumes.clone();
         let mut captures = Vec::new();
+        let mut pools = Vec::new();
         let mut has_bases = true;
         for (volume, Stock { has_base, snapshots, format }) in volumes.iter_mut().zip(stocks) {
             let store = store(self.ctx, self.id, volume).await?;
             let base = base.filter(|base| has_base && store.can_send_from(*base));
             let capture = store.begin(Source::Volume(volume.name.on_host()), point, base, format);
             captures.push(capture.await.map_err(store_error)?);
+            pools.push(pool(self.ctx, volume).await?);
             volume.snapshots.retain(|id| snapshots.contains(id));
             has_bases &= base.is_some();
         }
+
+        // The live passes would wait for one lease after the other, and keep their turn meanwhile.
+        let mut leases = FileLeases::new(self.ctx, std::slice::from_ref(&self.id), &pools);
+        leases.recall().await?;
 
         let turns = &shared::state(self.ctx).turns;
         let turns = if has_bases { &turns.later } else { &turns.first };
@@ -303,7 +311,7 @@ impl<'a> Round<'a> {
         // Another job can lock the instance for a long time.
         drop(turn);
         let (taken, _turn) = loop {
-            let Fixed { parts, taken } = self.fix(scope, &mut captures).await?;
+            let Fixed { parts, taken } = self.fix(scope, &pools, &mut captures).await?;
             let is_complete = self.confirm_all(&mut captures).await?;
 
             let turn = self.wait_for(turns).await;
@@ -357,7 +365,7 @@ impl<'a> Round<'a> {
     }
 
     /// Captures all volumes at one moment. The instance is paused if it has several, or if a pool needs that.
-    async fn fix(&self, scope: &Scope, captures: &mut [Capture]) -> Result<Fixed> {
+    async fn fix(&self, scope: &Scope, pools: &[Pool], captures: &mut [Capture]) -> Result<Fixed> {
         let Self { ctx, id, .. } = *self;
         let is_locked = self.occasion == Occasion::Last;
         let _instance = ctx.jobs.lock((!is_locked).then(|| instance_lock(id))).await;
@@ -390,7 +398,7 @@ impl<'a> Round<'a> {
             Ok(Fixed { parts, taken })
         };
 
-        let steps = async |job: &mut Job| pause::during(ctx, job, &paused, fixed).await;
+        let steps = async |job: &mut Job| pause::during(ctx, job, &paused, pools, fixed).await;
         ctx.jobs.run(ctx, "Reading instance", locks, steps).await
     }
 

@@ -350,9 +350,14 @@ impl Pass<'_> {
     }
 
     fn open(&self, handle: &Handle) -> io::Result<File> {
-        // A paused program cannot release its lease on a file.
+        // The paused processes have returned their leases, and no other process may lengthen the pause.
         let waits = if self.activity.is_in_use() { OFlags::empty() } else { OFlags::NONBLOCK };
-        let file = handle.open(OFlags::RDONLY | waits)?;
+        let file = handle.open(OFlags::RDONLY | waits).map_err(|error| match error.kind() {
+            ErrorKind::WouldBlock => {
+                io::Error::other("another process has a write lease on the file")
+            }
+            _ => error,
+        })?;
         if self.writes_back_each {
             file.sync_data()?;
         }
