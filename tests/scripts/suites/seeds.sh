@@ -11,6 +11,6 @@ trap 'echo "To repeat this run: SEEDS=$SEEDS MODEL_SEQUENCES=$MODEL_SEQUENCES ./
 tests='kind(lib) | binary(clusters)'
 if [ -z "$(missing_for_hosts)" ]; then
     tests/packages btrfs-progs restic
-    tests+=' | test(random_steps) | (test(data_safety::protected) - test(machines))'
+    tests+=' | test(random_steps) | (test(data_safety::protected) - test(/machines|overlapping/))'
 fi
 nextest --profile unlimited --filterset "$tests"

@@ -10,6 +10,7 @@ mod checks;
 mod losses;
 mod machines;
 mod model;
+mod moments;
 mod outage;
 mod pools;
 mod scene;
@@ -30,17 +31,25 @@ use sequence::Sequence;
 /// Seeds with the same quotient form a group. A seed therefore meets the same outages when it runs alone.
 const GROUP_SIZE: u64 = 10;
 
+/// A function that forms the cluster of a group with its first seed, and runs the sequences on it.
+type Course = fn(Guest, u64, &mut [Sequence]) -> Result<()>;
+
 #[test]
 fn instances_survive_losses_whenever_their_status_says_so() -> Result<()> {
-    run(Guest::Container)
+    run(Guest::Container, run_outages)
 }
 
 #[test]
 fn machines_survive_losses_whenever_their_status_says_so() -> Result<()> {
-    run(Guest::Machine)
+    run(Guest::Machine, run_outages)
 }
 
-fn run(guest: Guest) -> Result<()> {
+#[test]
+fn overlapping_steps_copy_the_files_of_one_moment() -> Result<()> {
+    run(Guest::Container, run_pairs)
+}
+
+fn run(guest: Guest, course: Course) -> Result<()> {
     let first = setting("MODEL_SEED", 0)?;
     let seeds = Vec::from_iter(first..first + setting("MODEL_SEQUENCES", 3)?);
     let clusters = setting("MODEL_CLUSTERS", 1)?;
@@ -52,7 +61,7 @@ fn run(guest: Guest) -> Result<()> {
         for _ in 0..clusters {
             scope.spawn(|| {
                 while let Some(seeds) = next_group() {
-                    let sequences = run_group(guest, seeds);
+                    let sequences = run_group(guest, course, seeds);
                     summary.lock().add(&sequences);
                 }
             });
@@ -94,9 +103,9 @@ impl Summary {
 }
 
 /// Runs the sequences of one group. An error of their cluster fails all of them.
-fn run_group(guest: Guest, seeds: &[u64]) -> Vec<Sequence> {
+fn run_group(guest: Guest, course: Course, seeds: &[u64]) -> Vec<Sequence> {
     let mut sequences = Vec::from_iter(seeds.iter().map(|seed| Sequence::new(guest, *seed)));
-    if let Err(error) = run_cluster(guest, seeds[0], &mut sequences) {
+    if let Err(error) = course(guest, seeds[0], &mut sequences) {
         for sequence in sequences.iter_mut().filter(|sequence| !sequence.has_failed) {
             sequence.fail(&error);
         }
@@ -104,7 +113,7 @@ fn run_group(guest: Guest, seeds: &[u64]) -> Vec<Sequence> {
     sequences
 }
 
-fn run_cluster(guest: Guest, seed: u64, sequences: &mut [Sequence]) -> Result<()> {
+fn run_outages(guest: Guest, seed: u64, sequences: &mut [Sequence]) -> Result<()> {
     let outages = Outage::plan(&mut Random(seed / GROUP_SIZE));
     let mut scene = Scene::form(guest, seed, outages[0].member)?;
     advance(&scene, sequences, Sequence::begin);
@@ -128,6 +137,26 @@ fn run_cluster(guest: Guest, seed: u64, sequences: &mut [Sequence]) -> Result<()
         advance(&scene, sequences, |sequence, scene| sequence.follow_repair(scene, outage));
     }
 
+    finish(scene, sequences)
+}
+
+/// Runs one sequence after the other, because each writer keeps a core busy.
+fn run_pairs(guest: Guest, seed: u64, sequences: &mut [Sequence]) -> Result<()> {
+    let scene = Scene::form(guest, seed, 0)?;
+    for sequence in sequences.chunks_mut(1) {
+        advance(&scene, sequence, Sequence::begin);
+
+        for _ in 0..setting("MODEL_STEPS", 6)? {
+            advance(&scene, sequence, Sequence::overlap);
+            advance(&scene, sequence, Sequence::overlap);
+            advance(&scene, sequence, Sequence::step);
+        }
+    }
+
+    finish(scene, sequences)
+}
+
+fn finish(scene: Scene, sequences: &[Sequence]) -> Result<()> {
     // A cluster that is only dropped keeps its logs.
     if sequences.iter().any(|sequence| sequence.has_failed) {
         return scene.site.rack.check_logs();

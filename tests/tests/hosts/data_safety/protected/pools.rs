@@ -48,6 +48,12 @@ pub(super) fn path(at: &Place, snapshot: Option<&str>) -> PathBuf {
     }
 }
 
+/// Returns the store in which a holder keeps the points of a volume.
+pub(super) fn store(Place { kind, pool, project, name, .. }: &Place, instance: i64) -> PathBuf {
+    let store = if *kind == Kind::Instance { "root" } else { &format!("custom_{project}_{name}") };
+    directory(pool).join(format!(".replicas/{instance}/{store}"))
+}
+
 /// Returns the markers of the volumes and snapshots of some projects in a pool, by their directories.
 pub(super) fn volumes(
     host: &Host,

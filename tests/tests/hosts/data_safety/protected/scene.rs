@@ -25,6 +25,8 @@ pub(super) const POOLS: [&str; 2] = ["local", "fast"];
 
 pub(super) struct Scene {
     pub(super) site: Site,
+    /// The repository of the target `offsite`.
+    pub(super) repository: Repository,
     /// The member of the next or present outage.
     pub(super) victim: usize,
     outage: Option<Outage>,
@@ -48,7 +50,7 @@ impl Scene {
         for host in &site.rack.hosts {
             run_task(host, "image-copies")?;
         }
-        Ok(Self { site, victim, outage: None })
+        Ok(Self { site, repository, victim, outage: None })
     }
 
     pub(super) fn begin(&mut self, outage: Outage) -> Result<()> {

@@ -1,6 +1,6 @@
 //! The steps of one seed, and the checks after each.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, iter, thread};
 
 use anyhow::{Error, Result, bail};
 use jiff::Timestamp;
@@ -8,6 +8,7 @@ use tests::history::random::Random;
 
 use super::checks::{self, Status, eventually};
 use super::model::{Guest, Id, Kind, Model, device};
+use super::moments::Writer;
 use super::pools;
 use super::scene::Scene;
 use super::steps::Step;
@@ -46,11 +47,47 @@ impl Sequence {
         self.step(scene)
     }
 
-    /// Takes a random step, checks its result, and changes the files of its instance.
+    /// Takes a random step.
     pub(super) fn step(&mut self, scene: &Scene) -> Result<()> {
-        let Some(step) = Step::choose(&self.model, &scene.targets(), &mut self.random) else {
-            return Ok(());
-        };
+        let step = Step::choose(&self.model, &scene.targets(), &mut self.random);
+        step.map_or(Ok(()), |step| self.take(scene, step))
+    }
+
+    /// Takes two random steps at once while their instance writes. All of its copies must be from one moment.
+    pub(super) fn overlap(&mut self, scene: &Scene) -> Result<()> {
+        let preparation = Step::before_pair(&self.model, &scene.targets(), &mut self.random);
+        let id = preparation.subject;
+        self.take(scene, preparation)?;
+
+        // An earlier point can be from the time at which the writer created its files.
+        let writer = Writer::start(scene, &self.model, id, &mut self.random)?;
+        self.wait_protected(scene)?;
+        self.count("replica from one moment", writer.check_replicas()?);
+
+        let pair = Step::pair(&self.model, id, &mut self.random);
+        self.run_at_once(scene, &pair)?;
+
+        let [first, second] = pair;
+        self.count("snapshot from one moment", writer.check_snapshots(&self.model, &second.model)?);
+        self.count("replica from one moment", writer.check_replicas()?);
+        if first.is_backup() || second.is_backup() {
+            writer.check_backup()?;
+            self.count("backup from one moment", 1);
+        }
+        writer.stop()?;
+
+        self.model = second.model;
+        self.counted.push(format!(
+            "pair: {} and {}",
+            first.name.min(second.name),
+            first.name.max(second.name)
+        ));
+        self.record_promises(scene)?;
+        self.compare(scene)
+    }
+
+    /// Runs the commands of a step, checks its result, and changes the files of its instance.
+    fn take(&mut self, scene: &Scene, step: Step) -> Result<()> {
         for command in &step.commands {
             self.run(scene, command)?;
         }
@@ -165,6 +202,25 @@ impl Sequence {
             let list = format!("lxc list --project {project} --columns n --format csv");
             let _ = scene.run(&format!("lxc delete --force --project {project} $({list})"));
         }
+    }
+
+    /// Runs the commands of two steps on the member of their instance.
+    fn run_at_once(&mut self, scene: &Scene, pair: &[Step; 2]) -> Result<()> {
+        let at = self.model.place(pair[0].subject);
+        let id = scene.instance_id(&at)?;
+        let [first, second] = pair.each_ref().map(|step| step.commands.join("; "));
+        self.note(&format!("({first}) & ({second}); wait"));
+
+        let run =
+            |script: &str| scene.site.host(at.member).sh(&format!("ID={id}; {script}")).map(drop);
+        thread::scope(|scope| {
+            let other = scope.spawn(|| run(&second));
+            run(&first).and(other.join().expect("a command does not panic"))
+        })
+    }
+
+    fn count(&mut self, check: &str, times: usize) {
+        self.counted.extend(iter::repeat_n(format!("check: {check}"), times));
     }
 
     fn record(&mut self, id: Id, status: Status) {

@@ -1,5 +1,7 @@
 //! The kinds of steps. Each changes the model and lists its commands, or returns `None` if it is not valid now.
 
+mod pairs;
+
 use std::collections::BTreeMap;
 
 use tests::history::random::Random;
@@ -61,14 +63,7 @@ impl Step {
         let kinds = KINDS.map(|(name, weight, plan)| vec![(name, plan); weight]).concat();
 
         loop {
-            let mut step = Self {
-                name: "create",
-                commands: Vec::new(),
-                model: model.clone(),
-                subject: Id::default(),
-                members: members.to_vec(),
-                random: Random(random.below(u64::MAX)),
-            };
+            let mut step = Self::new("create", model, members, random);
             if subjects.is_empty() {
                 return step.create().map(|()| step);
             }
@@ -313,6 +308,18 @@ impl Step {
 
 /// The parts that several steps share.
 impl Step {
+    /// Returns a step without a subject and without commands.
+    fn new(name: &'static str, model: &Model, members: &[usize], random: &mut Random) -> Self {
+        Self {
+            name,
+            commands: Vec::new(),
+            model: model.clone(),
+            subject: Id::default(),
+            members: members.to_vec(),
+            random: Random(random.below(u64::MAX)),
+        }
+    }
+
     /// Adds an instance, which becomes the subject.
     fn add(&mut self, instance: Instance, root: Volume) {
         self.subject = self.model.number();
