@@ -138,6 +138,10 @@ pub const PROXMOX_CONFIG_BYTES_MAX: u64 = 256 << 10;
 pub const ENTRY_HEADER_BYTES_MAX: u64 = 16 << 20;
 /// Percentage of the free space of a pool that an archive may fill.
 pub const UNPACKED_POOL_PERCENT_MAX: u64 = 95;
+/// Bytes of a disk that uploads, downloads, stored exports and recorded output leave free, because it may hold the database.
+pub const DISK_RESERVE_BYTES: u64 = 1 << 30;
+/// Percentage of a small disk that stays free instead.
+pub const DISK_RESERVE_PERCENT: u64 = 5;
 /// Factor by which an archive may exceed the size of a volume or the space of a pool whose file system compresses.
 pub const COMPRESSION_RATIO_MAX: u64 = 10;
 /// Time after which a local storage pool has failed if its disk does not answer a single read.
@@ -186,6 +190,8 @@ pub const TREE_DEPTH_MAX: usize = 500;
 pub const DOWNLOAD_SILENCE: Duration = Duration::from_secs(30);
 /// Size of the largest index of an image server, in bytes.
 pub const IMAGE_INDEX_BYTES_MAX: usize = 64 << 20;
+/// Size of all lists of images that the index of an image server names, in bytes.
+pub const IMAGE_CATALOG_BYTES_MAX: usize = 256 << 20;
 /// Concurrent TCP connections of other DNS servers.
 pub const DNS_CONNECTIONS_MAX: usize = 64;
 /// Time after which a TCP connection of another DNS server is closed.

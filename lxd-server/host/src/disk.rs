@@ -1,9 +1,11 @@
 //! The disk with the database: its space, and whether it accepts writes.
 
+use rustix::fs::StatVfs;
 use rustix::io::Errno;
 use shared_api::storage::Usage;
 use std::fs::File;
 use std::io::{self, Write};
+use std::os::fd::AsFd;
 use std::path::Path;
 
 /// Number of bytes that the disk must accept, enough for a few batches of transactions.
@@ -11,14 +13,22 @@ const PROBE: usize = 1 << 20;
 
 /// Returns the space of the disk in bytes, without the part that is reserved for the system.
 pub fn usage(dir: &Path) -> io::Result<Usage> {
-    let disk = rustix::fs::statvfs(dir)?;
-    let used = disk.f_blocks.saturating_sub(disk.f_bfree).saturating_mul(disk.f_frsize);
-    Ok(Usage { used, total: used.saturating_add(disk.f_bavail.saturating_mul(disk.f_frsize)) })
+    Ok(space(&rustix::fs::statvfs(dir)?))
+}
+
+/// Like [`usage`], for the disk of an open file.
+pub(crate) fn usage_at(file: impl AsFd) -> io::Result<Usage> {
+    Ok(space(&rustix::fs::fstatvfs(file)?))
 }
 
 /// Returns the reason why the disk does not accept writes, for the operator. Blocks until the disk has answered.
 pub fn problem(dir: &Path) -> Option<String> {
     probe(dir).err().map(|error| describe(&error))
+}
+
+fn space(disk: &StatVfs) -> Usage {
+    let used = disk.f_blocks.saturating_sub(disk.f_bfree).saturating_mul(disk.f_frsize);
+    Usage { used, total: used.saturating_add(disk.f_bavail.saturating_mul(disk.f_frsize)) }
 }
 
 /// Writes a file of [`PROBE`] bytes and removes it.

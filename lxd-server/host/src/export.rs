@@ -18,6 +18,7 @@ use tokio_util::bytes::Bytes;
 
 pub use super::tar::Source;
 
+use super::allowance::Allowance;
 use super::image::{Error, check_data_in_root};
 use super::storage::volumes::block;
 use super::tar::{self, Archive, Reader, Room};
@@ -69,8 +70,9 @@ pub async fn write(
     contents: &Contents,
     compression: &Compression,
     directory: &Path,
+    allowance: &Allowance,
 ) -> Result<(), Error> {
-    archive(contents, directory)?.write(&directory.join("backup"), compression).await?;
+    archive(contents, directory)?.write(&directory.join("backup"), compression, allowance).await?;
     for entry in fs::read_dir(directory).map_err(Error::file("read", directory))? {
         let path = entry.map_err(Error::file("read", directory))?.path();
         if path.extension().is_some() {

@@ -1,5 +1,6 @@
 //! The host: storage, images, networks, programs and facts. Takes and returns plain values.
 
+pub mod allowance;
 mod attributes;
 pub mod disk;
 pub mod dns;

@@ -21,12 +21,14 @@ use std::path::Path;
 use futures::{Stream, StreamExt, stream};
 use shared_api::exports::Compression;
 use tokio::io::BufReader;
+use tokio::net::unix::pipe;
 use tokio_util::bytes::Bytes;
 use tokio_util::io::ReaderStream;
 
+use super::allowance::Allowance;
 use super::attributes;
 use super::image::Error;
-use super::programs::Program;
+use super::programs::{self, Program};
 
 /// The size of the pieces of a streamed archive.
 const CHUNK_BYTES: usize = 256 << 10;
@@ -108,8 +110,23 @@ impl Archive {
     }
 
     /// Writes the archive to a new file.
-    pub(super) async fn write(self, path: &Path, compression: &Compression) -> Result<(), Error> {
-        self.write_to(File::create(path).map_err(Error::file("create", path))?, compression).await
+    pub(super) async fn write(
+        self,
+        path: &Path,
+        compression: &Compression,
+        allowance: &Allowance,
+    ) -> Result<(), Error> {
+        let mut file = allowance.create(path).await?;
+        let (to, from) = pipe::pipe().map_err(Error::file("write", path))?;
+        programs::widen(&to);
+        let to = to.into_blocking_fd().map_err(Error::file("write", path))?;
+
+        // A rejected write closes the pipe, which ends the programs.
+        let store = file.copy(ReaderStream::with_capacity(from, CHUNK_BYTES));
+        let (written, stored) =
+            tokio::join!(Box::pin(self.write_to(to.into(), compression)), store);
+        stored?;
+        written
     }
 
     /// Writes the archive to an open file or a pipe.

@@ -3,11 +3,10 @@
 mod aliases;
 
 use axum::body::Body as HttpBody;
-use axum::extract::{FromRequest, Multipart, Request, State};
+use axum::extract::{FromRequest, Request, State};
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use futures::{Stream, StreamExt, TryStreamExt};
-use sha2::{Digest, Sha256};
+use futures::StreamExt;
 use shared_api::config::Map;
 use shared_api::disks::IMAGE_FILE;
 use shared_api::images::{Image, ImagePut, ImagesPost};
@@ -16,11 +15,10 @@ use shared_api::paths;
 use std::net::Ipv4Addr;
 use std::path::Path as FilePath;
 use std::time::Duration;
-use tokio::io::AsyncWriteExt;
-use tokio_util::io::{ReaderStream, StreamReader};
+use tokio_util::io::ReaderStream;
 
 use crate::http::etag::{ETag, IfMatch};
-use crate::http::extract::{Body, EditBody, Path, Query};
+use crate::http::extract::{self, Body, EditBody, Path, Query};
 use crate::http::filter;
 use crate::http::owner::{Arrival, Choice, Owner};
 use crate::http::respond::{Accepted, Empty, Tagged, listing};
@@ -34,6 +32,7 @@ use lxd_member::peers::streams::CHUNK_BYTES;
 use lxd_resources::images::{self, Alias, Files, Secret, Upload};
 use lxd_resources::model::projects::{self, Place};
 use lxd_resources::owned;
+use lxd_workloads::data::stored::Arriving;
 use lxd_workloads::instances;
 
 /// The types of sources with which an image is created from an instance.
@@ -41,8 +40,7 @@ const INSTANCE_SOURCES: [&str; 3] = ["instance", "container", "snapshot"];
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {
-    // Uploads are written to files, whatever their size.
-    let upload = post(upload).without_body_limit().needs(Action::Create);
+    let upload = post(upload).needs(Action::Create);
     let copies = get(part).post(keep_copy).delete(remove_files);
     let internal =
         Router::new(Scope::Server).route(paths::INTERNAL_IMAGE, copies.needs(Action::Coordinate));
@@ -189,21 +187,16 @@ async fn upload(
         }
         .map(Accepted);
     }
+
+    let (parts, body) = request.into_parts();
+    let mut body = Arriving::new(extract::stream(body));
     let new = images::new_files(&ctx)?;
-    let upload = receive(request, new.clone()).await.inspect_err(|_| images::discard(&new))?;
-    images::upload(&ctx, &who, project, upload).await.map(Accepted)
-}
+    let mut upload = describe(&parts.headers, new.clone())?;
 
-/// Stores the files in the body of a request.
-async fn receive(request: Request, new: Files) -> Result<Upload> {
-    let mut upload = describe(request.headers(), new)?;
-    if header(request.headers(), "content-type").starts_with("multipart/form-data") {
-        let form = Multipart::from_request(request, &()).await;
-        return save_form(form.map_err(|error| Error::invalid(error.body_text()))?, upload).await;
-    }
-
-    upload.files.rootfs = None;
-    save(request.into_body().into_data_stream(), &upload.files.metadata).await.map(|()| upload)
+    let kind = header(&parts.headers, "content-type");
+    let received = Box::pin(images::receive(&ctx, project, kind, body.chunks(), &mut upload)).await;
+    let started = received.and_then(|()| images::upload(&ctx, &who, project, upload));
+    started.inspect_err(|_| images::discard(&new)).map(Accepted)
 }
 
 /// Reads the description of an image from the headers of its upload.
@@ -225,44 +218,6 @@ fn describe(headers: &HeaderMap, files: Files) -> Result<Upload> {
         aliases: pairs("x-lxd-aliases")?.into_iter().map(alias).collect(),
         fingerprint: header(headers, "x-lxd-fingerprint").to_owned(),
     })
-}
-
-/// Stores the files of a split image, and hashes them in the same pass if they arrive in the usual order.
-async fn save_form(mut form: Multipart, mut upload: Upload) -> Result<Upload> {
-    let metadata = upload.files.metadata.clone();
-    let rootfs = upload.files.rootfs.take().context("name the file")?;
-    let invalid =
-        |error: axum::extract::multipart::MultipartError| Error::invalid(error.body_text());
-
-    let mut hash = Sha256::new();
-    let mut saved = Vec::new();
-    while let Some(field) = form.next_field().await.map_err(invalid)? {
-        let path = match field.name() {
-            Some("metadata") if !saved.contains(&&metadata) => &metadata,
-            Some("rootfs" | IMAGE_FILE) if !saved.contains(&&rootfs) => &rootfs,
-            _ => return Err(Error::invalid("Invalid multipart image")),
-        };
-        save(field.inspect_ok(|chunk| hash.update(chunk)), path).await?;
-        saved.push(path);
-    }
-
-    upload.hashed = (saved.first() == Some(&&metadata)).then(|| format!("{:x}", hash.finalize()));
-    upload.files.rootfs = saved.contains(&&rootfs).then_some(rootfs);
-    Ok(upload)
-}
-
-/// Streams data into a file.
-pub(super) async fn save<E>(
-    data: impl Stream<Item = Result<axum::body::Bytes, E>> + Unpin,
-    path: &FilePath,
-) -> Result<()>
-where
-    E: Into<Box<dyn std::error::Error + Send + std::marker::Sync>>,
-{
-    let mut data = StreamReader::new(data.map_err(std::io::Error::other));
-    let mut file = tokio::fs::File::create(path).await.context("store the upload")?;
-    tokio::io::copy_buf(&mut data, &mut file).await.context("store the upload")?;
-    file.flush().await.context("store the upload")
 }
 
 /// Sends a unified image unchanged, and a split one as a multipart form.

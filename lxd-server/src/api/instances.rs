@@ -23,6 +23,7 @@ use shared_api::instances::{
     InstancesPost, InstancesPut,
 };
 use shared_api::{migration, paths};
+use tokio_util::io::ReaderStream;
 
 use crate::http::authorization::copy_out;
 use crate::http::etag::{ETag, IfMatch};
@@ -36,6 +37,7 @@ use lxd_member::access::{Action, Caller, Object, Permit, authorize};
 use lxd_member::context::Context;
 use lxd_member::error::{Error, Result};
 use lxd_member::peers::lookup::OtherMember;
+use lxd_member::peers::streams::CHUNK_BYTES;
 use lxd_resources::model::names;
 use lxd_resources::model::projects::Place;
 use lxd_resources::owned;
@@ -317,8 +319,10 @@ async fn log(
     Path((name, file)): Path<(String, String)>,
     query: Query,
 ) -> Result<Response> {
-    let log = instances::read_log(&ctx, &who, query.project(), &name, &file).await?;
-    Ok(([(header::CONTENT_TYPE, "application/octet-stream")], log).into_response())
+    let log = instances::open_log(&ctx, &who, query.project(), &name, &file).await?;
+    let data = log.map(|log| ReaderStream::with_capacity(log, CHUNK_BYTES));
+    let body = data.map(axum::body::Body::from_stream).unwrap_or_default();
+    Ok(([(header::CONTENT_TYPE, "application/octet-stream")], body).into_response())
 }
 
 async fn logs(

@@ -7,7 +7,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use axum::extract::{DefaultBodyLimit, Request};
+use axum::extract::Request;
 use axum::handler::Handler;
 use axum::http::Method;
 use axum::response::Response;
@@ -217,11 +217,6 @@ impl Handlers {
     /// Returns the handlers for the guest API, where the connection identifies an instance instead of a caller.
     pub(crate) fn for_guests(self) -> MethodRouter<Context> {
         self.router
-    }
-
-    /// Accepts bodies of any size.
-    pub(crate) fn without_body_limit(self) -> Self {
-        Self { router: self.router.layer(DefaultBodyLimit::disable()), ..self }
     }
 
     fn on(mut self, method: Method, filter: MethodFilter, handler: Boxed) -> Self {

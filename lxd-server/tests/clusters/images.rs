@@ -103,7 +103,7 @@ fn a_new_image_must_fit_into_the_disk_limit_of_its_project() -> Outcome {
     let publish = || one.post("/1.0/images", json!({"source": {"type": "instance", "name": "a"}}));
 
     one.patch("/1.0/projects/default", config("limits.disk", "8MiB"))?;
-    rejected(publish(), "Reached maximum aggregate value \"8MiB\" for \"limits.disk\"");
+    rejected(publish(), "The image exceeds \"limits.disk\" of the project");
     assert_eq!(one.get("/1.0/images")?.as_array().unwrap().len(), 1);
 
     one.patch("/1.0/projects/default", config("limits.disk", "9MiB"))?;

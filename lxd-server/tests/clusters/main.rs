@@ -69,6 +69,7 @@ mod shutdowns;
 mod snapshots;
 mod streams;
 mod substitutes;
+mod tenant_limits;
 mod usage;
 mod volumes;
 

@@ -95,6 +95,42 @@ fn check_recording(host: &Host, name: &str) -> Result<()> {
 }
 
 #[test]
+fn recorded_output_ends_at_the_disk_limit_of_the_project() -> Result<()> {
+    let rack = Rack::new("instances-recording", Flavour::Ours, 1)?;
+    let _cluster = Cluster::form(&rack)?;
+    let host = &rack.hosts[0];
+    rack.serve_images()?;
+    host.sh("lxc profile device set default root size=30MiB
+        lxc launch demo:busybox web
+        lxc project set default limits.disk=30MiB")?;
+
+    let api = Api::of(host);
+    let record = |script: &str| -> Result<(String, String)> {
+        let request = json!({"command": ["sh", "-c", script], "record-output": true});
+        let operation = api.post("/1.0/instances/web/exec", &request)?;
+        let id = operation["id"].as_str().context("no operation")?;
+        let ended = api.get(&format!("/1.0/operations/{id}/wait"))?;
+        let log = ended["metadata"]["output"]["1"].as_str().context("no output")?;
+        Ok((log.to_owned(), ended["err"].as_str().unwrap_or_default().to_owned()))
+    };
+
+    // The command neither reads the error of its write, nor ends by the signal for it.
+    let (log, error) = record("trap '' PIPE; yes | head -c 40000000; sleep 1000")?;
+    ensure!(error.starts_with("The output exceeds \"limits.disk\""), "{error}");
+    let bytes = api.text(&log)?.len();
+    ensure!((29 << 20..=30 << 20).contains(&bytes), "{bytes} bytes");
+    ensure!(api.call(Method::DELETE, &log, None)?.status == 200);
+
+    // A background process outlasts the operation, and its output is still recorded.
+    let (log, error) = record("mkfifo /go; (read word </go; echo $word) & echo early")?;
+    ensure!(error.is_empty() && api.text(&log)? == "early\n", "{error}");
+    host.sh("lxc exec web -- sh -c 'echo late >/go'")?;
+    let is_complete = || api.text(&log).ok().filter(|text| text == "early\nlate\n");
+    wait_until("the late output is recorded", LIMIT, is_complete)?;
+    rack.finish()
+}
+
+#[test]
 fn containers_do_not_notice_a_killed_daemon() -> Result<()> {
     let rack = Rack::new("instances-kill", Flavour::Ours, 1)?;
     let mut cluster = Cluster::form(&rack)?;

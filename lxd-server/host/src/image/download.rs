@@ -1,8 +1,6 @@
 //! Requests to image servers.
 
 use std::error::Error as StdError;
-use std::fs::Permissions;
-use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
 use reqwest::header::{CONTENT_RANGE, RANGE};
@@ -11,11 +9,10 @@ use serde::de::DeserializeOwned;
 use sha2::{Digest, Sha256};
 use shared_api::architecture::Architecture;
 use shared_api::download::{Proxies, Resumption, without_credentials};
-use tokio::fs::File;
-use tokio::io::AsyncWriteExt;
 
 use super::simplestreams::Image;
 use super::{Error, Files};
+use crate::allowance::{Allowance, Writer};
 use base::limits;
 
 /// The progress of a download.
@@ -77,6 +74,7 @@ impl Client {
         &self,
         image: &Image,
         to: &Files,
+        allowance: &Allowance,
         mut progress: impl FnMut(Progress),
     ) -> Result<(), Error> {
         let mut hash = Sha256::new();
@@ -84,7 +82,8 @@ impl Client {
         for ((file, path), source) in files.into_iter().zip(image.files()) {
             let Some(path) = path else { continue };
             let report = |received| progress(Progress { file, received, size: source.size });
-            self.save(&source.url, source.size, path, &mut hash, report).await?;
+            let writer = allowance.create(path).await?;
+            self.save(&source.url, source.size, writer, &mut hash, report).await?;
         }
         let found = format!("{:x}", hash.finalize());
         let expected = image.fingerprint.to_string();
@@ -109,24 +108,23 @@ impl Client {
         Ok(Offer { fingerprint: header("LXD-Image-Hash")?, url: header("LXD-Image-URL")? })
     }
 
-    /// Streams a URL into a file of mode 0600 and adds its data to `hash`. The download continues if it ends with an
+    /// Streams a URL into a file and adds its data to `hash`. The download continues if it ends with an
     /// error or before `size` bytes. `progress` is called with the number of bytes.
     pub async fn save(
         &self,
         url: &str,
         size: u64,
-        path: &Path,
+        mut file: Writer,
         hash: &mut Sha256,
         mut progress: impl FnMut(u64),
     ) -> Result<(), Error> {
         let mut response = self.get(url).await?;
         let mut state = Resumption::default();
-        let mut file = create(path).await?;
         loop {
             let failure = match response.chunk().await {
                 Ok(Some(chunk)) => {
                     let new = &chunk[state.advance(chunk.len())..];
-                    file.write_all(new).await.map_err(Error::file("write", path))?;
+                    file.write(new).await?;
                     hash.update(new);
                     progress(state.received());
                     continue;
@@ -137,7 +135,9 @@ impl Client {
             };
             response = self.resume(url, &mut state, failure).await?;
         }
-        complete(file, path).await
+
+        // A power failure must not damage an image that the database lists.
+        Ok(file.sync().await?)
     }
 
     /// Requests the rest of a file. Returns the last failure if several attempts bring no new data.
@@ -166,14 +166,25 @@ impl Client {
 
     /// Returns a JSON document of at most [`limits::IMAGE_INDEX_BYTES_MAX`].
     pub(super) async fn json<T: DeserializeOwned>(&self, url: &str) -> Result<T, Error> {
+        self.json_within(url, &mut { limits::IMAGE_INDEX_BYTES_MAX }).await
+    }
+
+    /// Like [`Self::json`], for one of several documents that share a number of bytes.
+    pub(super) async fn json_within<T: DeserializeOwned>(
+        &self,
+        url: &str,
+        bytes_left: &mut usize,
+    ) -> Result<T, Error> {
         let mut response = self.get(url).await?;
         let mut text = Vec::new();
         while let Some(chunk) = response.chunk().await.map_err(|error| server(url, &error))? {
             text.extend_from_slice(&chunk);
-            if text.len() > limits::IMAGE_INDEX_BYTES_MAX {
+            if text.len() > limits::IMAGE_INDEX_BYTES_MAX.min(*bytes_left) {
                 return Err(malformed(url, "the file is too large"));
             }
         }
+
+        *bytes_left -= text.len();
         serde_json::from_slice(&text).map_err(|error| malformed(url, &without_contents(&error)))
     }
 
@@ -210,25 +221,12 @@ pub async fn store(
     mut inspect: impl FnMut(&[u8]),
 ) -> Result<(), Error> {
     let url = response.url().to_string();
-    let mut file = create(path).await?;
+    let mut file = Allowance::new("copy").create(path).await?;
     while let Some(chunk) = response.chunk().await.map_err(|error| server(&url, &error))? {
-        file.write_all(&chunk).await.map_err(Error::file("write", path))?;
+        file.write(&chunk).await?;
         inspect(&chunk);
     }
-    complete(file, path).await
-}
-
-/// Creates a file of mode 0600.
-pub(super) async fn create(path: &Path) -> Result<File, Error> {
-    let file = File::create(path).await.map_err(Error::file("write", path))?;
-    let limited = file.set_permissions(Permissions::from_mode(0o600)).await;
-    limited.map(|()| file).map_err(Error::file("write", path))
-}
-
-/// Writes a file to its disk, because a power failure must not damage an image that the database lists.
-pub(super) async fn complete(mut file: File, path: &Path) -> Result<(), Error> {
-    file.flush().await.map_err(Error::file("write", path))?;
-    file.sync_all().await.map_err(Error::file("write", path))
+    Ok(file.sync().await?)
 }
 
 pub fn parse_proxies(proxies: &Proxies) -> Result<Vec<Proxy>, Error> {

@@ -1,17 +1,19 @@
 //! Images of other LXD servers.
 
+use std::io;
 use std::path::Path;
 
 use futures::{Stream, TryStreamExt};
-use multer::Multipart;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use shared_api::images::{Image, ImageAliasesEntry};
 use shared_api::paths;
-use tokio_util::io::StreamReader;
+use tokio_util::bytes::Bytes;
 
-use super::download::{Client, complete, create, malformed};
+use super::download::{Client, malformed};
+use super::form::{self, Form};
 use super::{Error, Files};
+use crate::allowance::{self, Allowance};
 
 /// A server with images that untrusted clients may read, or one of them with a secret.
 #[derive(Clone, Copy, Debug)]
@@ -44,20 +46,23 @@ impl Source<'_> {
         client: &Client,
         fingerprint: &str,
         to: &Files,
+        allowance: &Allowance,
     ) -> Result<Files, Error> {
         let url = self.url(&paths::image_export(fingerprint));
         let response = client.get(&url).await?;
         let kind = response.headers().get("content-type").and_then(|kind| kind.to_str().ok());
-        let Ok(boundary) = multer::parse_boundary(kind.unwrap_or_default()) else {
-            save(&url, response.bytes_stream(), &to.metadata).await?;
+        let boundary = form::boundary(kind.unwrap_or_default());
+        let body = response.bytes_stream().map_err(io::Error::other);
+        let Some(boundary) = boundary else {
+            save(&url, body, &to.metadata, allowance).await?;
             return Ok(Files { rootfs: None, ..to.clone() });
         };
-        let mut form = Multipart::new(response.bytes_stream(), boundary);
+
+        let mut form = Form::new(body, &boundary);
         for path in std::iter::once(&to.metadata).chain(&to.rootfs) {
-            let field =
-                form.next_field().await.map_err(|error| malformed(&url, &error.to_string()))?;
+            let field = form.field().await.map_err(|error| malformed(&url, &error.to_string()))?;
             let field = field.ok_or_else(|| malformed(&url, "a file of the image is missing"))?;
-            save(&url, field, path).await?;
+            save(&url, field.data, path, allowance).await?;
         }
         Ok(to.clone())
     }
@@ -76,18 +81,16 @@ impl Source<'_> {
 }
 
 /// Streams data into a file of mode 0600.
-async fn save<Data, Failure>(
+async fn save<Failure>(
     url: &str,
-    data: impl Stream<Item = Result<Data, Failure>> + Unpin,
+    data: impl Stream<Item = Result<Bytes, Failure>> + Unpin,
     path: &Path,
-) -> Result<(), Error>
-where
-    Data: tokio_util::bytes::Buf,
-    Failure: std::error::Error + Send + Sync + 'static,
-{
-    let mut file = create(path).await?;
-    let mut data = StreamReader::new(data.map_err(std::io::Error::other));
-    let copied = tokio::io::copy(&mut data, &mut file).await;
-    copied.map_err(|error| malformed(url, &error.to_string()))?;
-    complete(file, path).await
+    allowance: &Allowance,
+) -> Result<(), Error> {
+    let mut file = allowance.create(path).await?;
+    file.copy(data).await.map_err(|error| match error {
+        allowance::Error::Incomplete(_) => malformed(url, "the file is incomplete"),
+        error => error.into(),
+    })?;
+    Ok(file.sync().await?)
 }

@@ -2,6 +2,7 @@
 
 mod disk;
 pub mod download;
+pub mod form;
 mod layout;
 pub mod lxd;
 mod machine;
@@ -163,6 +164,9 @@ pub enum Error {
         /// The fingerprint in the index.
         expected: String,
     },
+    /// A new file has exceeded a limit, or could not be written.
+    #[error(transparent)]
+    Allowance(#[from] crate::allowance::Error),
     /// A program failed.
     #[error(transparent)]
     Program(#[from] Failed),

@@ -6,14 +6,16 @@ pub use shared_api::simplestreams::{Catalog, File, Image};
 
 use super::Error;
 use super::download::Client;
+use base::limits;
 
 /// Returns the images of a server.
 pub async fn catalog(client: &Client, server: &str) -> Result<Catalog, Error> {
     let server = server.trim_end_matches('/');
     let index: Index = client.json(&format!("{server}/{INDEX}")).await?;
     let mut lists = Vec::new();
+    let mut bytes_left = limits::IMAGE_CATALOG_BYTES_MAX;
     for path in index.lists() {
-        lists.push(client.json(&format!("{server}/{path}")).await?);
+        lists.push(client.json_within(&format!("{server}/{path}"), &mut bytes_left).await?);
     }
     Ok(Catalog::new(server, &lists))
 }

@@ -4,6 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use base::id::TemporaryId;
+use host::allowance::Allowance;
 use host::export::{self, CUSTOM, Contents};
 use host::image::{self, Files};
 use host::storage::{Pool, volumes};
@@ -263,6 +264,7 @@ fn backups_and_images_keep_everything() {
         let compression = "gzip -1".parse().unwrap();
         fs::create_dir(&scratch).unwrap();
         let file = scratch.join("backup");
+        let allowance = Allowance::new("file");
         let quota = Quota::default();
         let temporary = TemporaryId::new(5);
         let names = [(volume("c1"), "container"), (Volume::custom("default", AWKWARD), CUSTOM)];
@@ -275,14 +277,20 @@ fn backups_and_images_keep_everything() {
                 let volumes = outgoing.directories();
                 let index = Index { snapshots, kind: (*kind).to_owned(), ..Index::default() };
                 let contents = Contents { index, volumes };
-                export::write(&contents, &compression, &scratch).await.unwrap();
+                export::write(&contents, &compression, &scratch, &allowance).await.unwrap();
                 let mut copy = Volume::custom("default", "copy");
                 if *kind != CUSTOM {
                     let root = &contents.volumes[1];
                     let path = sandbox.scratch().join("image");
-                    image::pack(root, &image::metadata(root).unwrap(), &compression, &path)
-                        .await
-                        .unwrap();
+                    image::pack(
+                        root,
+                        &image::metadata(root).unwrap(),
+                        &compression,
+                        &path,
+                        &allowance,
+                    )
+                    .await
+                    .unwrap();
                     let files = Files { metadata: path, rootfs: None };
                     volumes::unpack_image(to, &files, IMAGE, quota, temporary).await.unwrap();
                     fixture.compare(&["describe"], root, &to.path().join("images").join(IMAGE));

@@ -4,6 +4,7 @@ use std::fs;
 use std::os::unix::fs::MetadataExt;
 
 use containers::{Confinement, Isolation};
+use host::allowance::Allowance;
 use host::image::{self, Files, Room, inspect, unpack};
 use host::programs::Program;
 
@@ -47,7 +48,10 @@ fn disks_of_all_formats_become_sparse_raw_files() {
         fs::remove_file(volume.join("metadata.yaml")).unwrap();
         let unified = files(&sandbox, "unified.tar", None);
         let metadata = image::metadata(&volume).unwrap();
-        image::pack(&volume, &metadata, &"none".parse().unwrap(), &unified.metadata).await.unwrap();
+        let allowance = Allowance::new("image");
+        image::pack(&volume, &metadata, &"none".parse().unwrap(), &unified.metadata, &allowance)
+            .await
+            .unwrap();
 
         assert!(inspect(&unified, None).await.unwrap().kind.has_block_disks());
         unpack(&unified, &target(&sandbox), &[]).await.unwrap();

@@ -4,6 +4,7 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
+use host::allowance::Allowance;
 use host::export::{Layout, Parts};
 use host::image::download::{Client, Progress};
 use host::image::{self, Files, inspect, simplestreams, unpack};
@@ -119,18 +120,20 @@ fn images_are_found_and_downloaded() {
 
         let [metadata, rootfs] = ["new", "new.rootfs"].map(|name| sandbox.scratch().join(name));
         let files = Files { metadata: metadata.clone(), rootfs: Some(rootfs.clone()) };
+        let allowance = Allowance::new("image");
         let mut last = Vec::new();
-        client.download(&found, &files, |progress| last.push(progress)).await.unwrap();
+        client.download(&found, &files, &allowance, |progress| last.push(progress)).await.unwrap();
         let end = Progress { file: "rootfs", received: 5, size: 5 };
         assert_eq!(last.last(), Some(&end));
         assert_eq!(fs::read_to_string(metadata).unwrap(), "meta\n");
         assert_eq!(fs::metadata(rootfs).unwrap().permissions().mode() & 0o7777, 0o600);
 
         found.fingerprint = [0; 32].into();
-        let changed = client.download(&found, &files, drop).await.unwrap_err().to_string();
+        let changed =
+            client.download(&found, &files, &allowance, drop).await.unwrap_err().to_string();
         assert!(changed.starts_with("Image fingerprint doesn't match. Got "), "{changed}");
         found.rootfs.as_mut().unwrap().url = format!("{server}nothing");
-        let lost = client.download(&found, &files, drop).await.unwrap_err().to_string();
+        let lost = client.download(&found, &files, &allowance, drop).await.unwrap_err().to_string();
         assert_eq!(lost, format!("Failed to download {server}nothing: 404 Not Found"));
     });
 }

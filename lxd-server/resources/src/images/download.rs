@@ -3,7 +3,7 @@
 use super::import::{Upload, import};
 use super::proxies::proxies;
 use super::remote::{Server, from_server};
-use super::{Alias, Files, find, home, new_files, profiles, task, url};
+use super::{Alias, Files, allowance, find, home, new_files, profiles, task, url};
 use crate::model::errors::host_error;
 use crate::model::projects;
 use host::image::download::{Client, Progress as Download};
@@ -64,8 +64,10 @@ async fn by_url(
     let client = Client::new(None, proxies(ctx).await?).map_err(|error| host_error(&error))?;
     let offer = client.offer(&request.source.url).await.map_err(|error| host_error(&error))?;
     let files = Files { rootfs: None, ..new_files(ctx)? };
+    let file = allowance(ctx, project).await?.create(&files.metadata).await;
+    let file = file.map_err(|error| host_error(&error))?;
     let report = |received| report(progress, Download { file: "metadata", received, size: 0 });
-    let saved = client.save(&offer.url, 0, &files.metadata, &mut Sha256::default(), report).await;
+    let saved = client.save(&offer.url, 0, file, &mut Sha256::default(), report).await;
     if let Err(error) = saved {
         let _ = std::fs::remove_file(&files.metadata);
         return Err(host_error(&error));

@@ -4,6 +4,7 @@
 //! has delivered the same data.
 
 use super::{directory, files, home, lock};
+use crate::model::allowances::{self, Purpose};
 use crate::model::errors::host_error;
 use crate::model::member;
 use base::id::MemberId;
@@ -172,9 +173,12 @@ async fn download(
     progress: &mut (impl FnMut(Progress) + Send),
     store: impl FnOnce(&Files) -> Result<()>,
 ) -> Result<()> {
+    let offered = Purpose::Offered { bytes: offer.row.size.unsigned_abs() };
+    let allowance = allowances::of(ctx, offer.project, "image", offered).await?;
+
     let mut new = new_files(ctx)?;
     new.rootfs = new.rootfs.filter(|_| offer.image.rootfs.is_some());
-    let done = match offer.client.download(offer.image, &new, progress).await {
+    let done = match offer.client.download(offer.image, &new, &allowance, progress).await {
         Ok(()) => Box::pin(check_offer(offer.row, &new)).await.and_then(|()| store(&new)),
         Err(error) => Err(host_error(&error)),
     };

@@ -35,8 +35,7 @@ pub struct Upload {
 }
 
 /// Adds an uploaded image to a project.
-pub async fn upload(ctx: &Context, who: &Caller, project: &str, new: Upload) -> Result<Operation> {
-    ctx.db.read(|tx| home(tx, project)).await?;
+pub fn upload(ctx: &Context, who: &Caller, project: &str, new: Upload) -> Result<Operation> {
     let task = task("Downloading image", project, None);
     let ctx = ctx.clone();
     let who = who.clone();

@@ -3,7 +3,7 @@
 use super::import::{Upload, add};
 use super::proxies::proxies;
 use super::remote::{LOOK_UP_FAILED, Server};
-use super::{fetch, find, home, new_files};
+use super::{allowance, fetch, find, home, new_files};
 use crate::model::errors::host_error;
 use host::image::download::{Client, Progress};
 use host::image::lxd::Source;
@@ -37,9 +37,10 @@ pub(super) async fn newest(
         fetch(ctx, &found.fingerprint, None, progress).await?;
         return Ok(found.fingerprint);
     }
+    let allowance = allowance(ctx, project).await?;
     let files = new_files(ctx)?;
     let added = async {
-        let files = source.export(&client, &found.fingerprint, &files).await;
+        let files = source.export(&client, &found.fingerprint, &files, &allowance).await;
         let upload = Upload {
             files: files.map_err(|error| host_error(&error))?,
             filename: found.filename.clone(),

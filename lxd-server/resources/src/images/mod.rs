@@ -12,6 +12,7 @@ mod lxd;
 mod maintain;
 mod profiles;
 mod proxies;
+mod receive;
 mod remote;
 mod replicate;
 mod secrets;
@@ -31,6 +32,7 @@ pub use maintain::{Maintenance, maintain_once, refresh};
 pub use profiles::{find_profiles, profiles_of};
 pub use proxies::check_proxies;
 pub use proxies::proxies;
+pub use receive::receive;
 pub use remote::{Server, from_server};
 pub use replicate::{Copies, keep_copy};
 pub use secrets::{Secret, create_secret};
@@ -39,6 +41,7 @@ pub use view::{get, list, list_all};
 pub use host::image::{Files, extension};
 pub use lxd_member::db::tables::images::Alias;
 
+use crate::model::allowances::{self, Allowance, Purpose};
 use crate::model::projects;
 use host::path::Directory;
 use lxd_member::context::Context;
@@ -66,6 +69,11 @@ pub fn files(ctx: &Context, fingerprint: &str) -> Files {
     let metadata = directory(ctx).entry(fingerprint);
     let rootfs = directory(ctx).entry(&format!("{fingerprint}.rootfs"));
     Files { metadata, rootfs: Some(rootfs).filter(|path| path.exists()) }
+}
+
+/// Returns the limits for the files of a new image of a project.
+pub async fn allowance(ctx: &Context, project: &str) -> Result<Allowance> {
+    allowances::of(ctx, project, "image", Purpose::Image).await
 }
 
 /// Returns what jobs lock while they change the files of an image.

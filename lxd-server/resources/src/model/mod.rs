@@ -1,5 +1,6 @@
 //! Rules and lookups that several features share. Most are functions of a transaction.
 
+pub mod allowances;
 pub mod cache;
 pub mod delete_protection;
 pub mod edit;

@@ -115,15 +115,25 @@ pub fn check_disk(tx: &mut Tx<'_>, project: &Project) -> Result<()> {
 /// The other checks ignore images, because a cached one would block all changes of a project that uses its whole limit.
 pub(crate) fn check_image(tx: &mut Tx<'_>, project: &Project, new: &Image) -> Result<()> {
     let Some(limit) = limit(&project.config, DISK) else { return Ok(()) };
-    let present = images::list(tx, project.id)?;
-    if present.iter().any(|image| image.fingerprint == new.fingerprint) {
+    if !images::by_prefix(tx, project.id, &new.fingerprint)?.is_empty() {
         return Ok(());
     }
 
-    let (_, reserved) = resources(tx, project)?["disk"];
-    let sizes = present.iter().chain([new]).map(|image| image.size.unsigned_abs());
-    check_sum(project, DISK, limit, Ok(sizes.fold(reserved, u64::saturating_add)))
+    let sum = disk_with_images(tx, project)?.saturating_add(new.size.unsigned_abs());
+    check_sum(project, DISK, limit, Ok(sum))
         .map_err(|error| error.prefix("The project has no room for the image"))
+}
+
+/// Returns `limits.disk` of a project, in bytes.
+pub(super) fn disk(project: &Project) -> Option<u64> {
+    limit(&project.config, DISK)
+}
+
+/// Returns the bytes of the instances, volumes and images of a project.
+pub(super) fn disk_with_images(tx: &mut Tx<'_>, project: &Project) -> Result<u64> {
+    let (_, reserved) = resources(tx, project)?["disk"];
+    let sizes = images::list(tx, project.id)?.into_iter().map(|image| image.size.unsigned_abs());
+    Ok(sizes.fold(reserved, u64::saturating_add))
 }
 
 /// Returns the sizes that apply to a new volume of a project, whose own size is `volume`.

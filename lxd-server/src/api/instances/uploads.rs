@@ -44,15 +44,19 @@ pub(super) async fn create(ctx: &Context, place: Place<'_>, request: Request) ->
     }
 
     let Import { name, pool, overrides } = &import;
-    let (upload, rest) = upload(ctx, body).await?;
+    let (upload, rest) = upload(ctx, place.project, body).await?;
     let started = instances::restore_backup(ctx, place, upload, name, pool, overrides).await?;
     rest.wait().await;
     Ok(started)
 }
 
 /// Begins to read a backup from the body of a request.
-pub(in crate::api) async fn upload(ctx: &Context, body: Body) -> Result<(Upload, Rest)> {
-    Box::pin(Upload::begin(ctx, extract::stream(body))).await
+pub(in crate::api) async fn upload(
+    ctx: &Context,
+    project: &str,
+    body: Body,
+) -> Result<(Upload, Rest)> {
+    Box::pin(Upload::begin(ctx, project, extract::stream(body))).await
 }
 
 /// Returns the value of a header, which is empty if it is missing.

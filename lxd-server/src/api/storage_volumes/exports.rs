@@ -48,7 +48,7 @@ pub(super) async fn restore(
         return Box::pin(volumes::import_iso(ctx, subject, body)).await;
     }
 
-    let (upload, rest) = upload(ctx, body).await?;
+    let (upload, rest) = upload(ctx, subject.project, body).await?;
     let started = volumes::restore(ctx, subject, upload).await?;
     rest.wait().await;
     Ok(started)

@@ -18,8 +18,10 @@ use shared_api::instances::NEVER;
 use std::collections::BTreeSet;
 use std::fs;
 use std::io::ErrorKind;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use tempfile::TempDir;
+
+pub(crate) use lxd_resources::model::allowances::exports_directory as directory;
 
 /// The server's default for [`InstanceBackupsPost::compression_algorithm`].
 const COMPRESSION: &str = "backups.compression_algorithm";
@@ -205,11 +207,6 @@ pub fn clean_backups(ctx: &Context) {
             let _ = fs::remove_dir(backup.path());
         }
     }
-}
-
-/// Returns the directory with the backups of an instance or volume.
-pub(crate) fn directory(ctx: &Context, id: VolumeId) -> PathBuf {
-    ctx.dir.join("backups/instances").join(id.to_string())
 }
 
 pub(crate) fn check_name(name: &str) -> Result<()> {

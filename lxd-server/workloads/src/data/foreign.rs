@@ -14,14 +14,16 @@ use host::storage::volumes::{self, Claim, Limits, Part, Quota};
 use lxd_member::context::Context;
 use lxd_member::error::{ErrorContext, Result};
 use lxd_member::peers::streams::CHUNK_BYTES;
+use lxd_resources::model::allowances::{self, Purpose};
 use lxd_resources::model::errors::host_error;
 use shared_api::exports::Index;
 use std::io::{self, Cursor};
 use tempfile::TempDir;
-use tokio::io::{AsyncReadExt, AsyncWriteExt, BufReader, DuplexStream};
+use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
 use tokio::sync::{Mutex, oneshot};
 use tokio::time::timeout;
 use tokio_util::bytes::Bytes;
+use tokio_util::io::ReaderStream;
 
 /// Bytes at the beginning of an upload in which its index is expected. They hold a whole block of each compressor.
 const HEAD_BYTES: u64 = 8 << 20;
@@ -79,6 +81,7 @@ impl Upload {
     /// Reads the body of a request up to the index of the backup.
     pub async fn begin(
         ctx: &Context,
+        project: &str,
         body: BoxStream<'static, io::Result<Bytes>>,
     ) -> Result<(Self, Rest)> {
         let (mut rest, to) = tokio::io::duplex(4 * CHUNK_BYTES);
@@ -103,9 +106,11 @@ impl Upload {
             Err(ArchiveError::Damaged | ArchiveError::Program(_)) if !is_whole => {
                 let directory = exports::unfinished(ctx)?;
                 let path = directory.path().join("backup");
-                let mut file = tokio::fs::File::create(&path).await.context("store the upload")?;
-                let mut data = BufReader::with_capacity(4 * CHUNK_BYTES, data);
-                tokio::io::copy_buf(&mut data, &mut file).await.context("store the upload")?;
+                let allowance = allowances::of(ctx, project, "backup", Purpose::Files).await?;
+                let mut file = allowance.create(&path).await.map_err(|error| host_error(&error))?;
+                let stored = file.copy(ReaderStream::with_capacity(data, 4 * CHUNK_BYTES)).await;
+                stored.map_err(|error| host_error(&error))?;
+
                 let found = Box::pin(export::read_index(&path)).await;
                 (found.map_err(|error| host_error(&error))?, Source::File(path), Some(directory))
             }

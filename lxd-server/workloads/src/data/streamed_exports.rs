@@ -9,6 +9,7 @@ use lxd_member::context::Context;
 use lxd_member::error::{Error, ErrorContext, Result};
 use lxd_member::operations::{NewOperation, Progress};
 use lxd_member::peers::streams::CHUNK_BYTES;
+use lxd_resources::model::allowances::{self, Purpose};
 use lxd_resources::model::errors::host_error;
 use shared_api::exports::Compression;
 use shared_api::operations::StatusCode;
@@ -33,8 +34,8 @@ pub struct Export {
 
 /// The place of a new backup.
 pub(crate) enum Destination<'a> {
-    /// The empty directory of a stored backup.
-    Stored(&'a Path),
+    /// The empty directory of a stored backup, and the project whose limit applies.
+    Stored { directory: &'a Path, project: &'a str },
     /// The pipe of an [`Export`].
     Client(File),
 }
@@ -48,7 +49,10 @@ impl Destination<'_> {
         compression: &Compression,
     ) -> Result<()> {
         let written = match self {
-            Self::Stored(directory) => export::write(contents, compression, directory).await,
+            Self::Stored { directory, project } => {
+                let allowance = allowances::of(ctx, project, "export", Purpose::Files).await?;
+                export::write(contents, compression, directory, &allowance).await
+            }
             Self::Client(pipe) => {
                 let scratch = exports::unfinished(ctx)?;
                 export::write_to(contents, compression, scratch.path(), pipe).await

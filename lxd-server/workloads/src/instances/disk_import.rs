@@ -3,13 +3,14 @@
 use super::create::{Draft, Origin, build};
 use super::plan::Planner;
 use super::task;
-use crate::data::stored::{Arriving, Room};
+use crate::data::stored::Arriving;
 use base::limits;
 use host::facts;
 use host::image::Disk;
 use lxd_member::context::Context;
 use lxd_member::db::tables::instances;
 use lxd_member::error::{Error, Result};
+use lxd_resources::model::allowances::Bound;
 use lxd_resources::model::errors::host_error;
 use lxd_resources::model::names::instance_url;
 use lxd_resources::model::projects::Place;
@@ -19,7 +20,7 @@ use shared_api::instances::{InstanceKind, InstancePut, InstanceSource, Instances
 use shared_api::name::InstanceName;
 use shared_api::operations::Operation;
 
-const ROOM: Room = Room { bytes: limits::IMAGE_DISK_BYTES_MAX, name: "the limit for disks" };
+const BOUND: Bound = Bound { bytes: limits::IMAGE_DISK_BYTES_MAX, name: "the limit for disks" };
 
 /// The settings of an instance that is created from an upload.
 pub struct Import {
@@ -38,7 +39,7 @@ pub async fn import_disk(
 ) -> Result<Operation> {
     let draft = Draft::new(&place, import.machine(ctx, &place).await?);
     Box::pin(check(ctx, &draft)).await?;
-    let stored = body.store(ctx, place.project, "disk", ROOM).await?;
+    let stored = body.store(ctx, place.project, "disk", BOUND).await?;
 
     let mut task = task("Creating instance", &draft.project, &draft.name);
     task.may_cancel = true;

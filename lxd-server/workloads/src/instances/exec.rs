@@ -1,9 +1,9 @@
 //! Running programs in instances. A client connects a WebSocket to each stream of the program, and one for control.
 
 use super::streams::{obey, receive, send};
-use super::{logs, streams, task};
+use super::{recording, streams, task};
 use crate::data::pause;
-use host::instance::{self, Access, Exec, Exit, ResourceLimit, Streams};
+use host::instance::{Access, Exec, Exit, ResourceLimit, Streams};
 use lxd_member::access::Caller;
 use lxd_member::context::Context;
 use lxd_member::error::{Error, Result};
@@ -47,15 +47,15 @@ pub async fn exec(
         Some(context),
     );
     if !request.wait_for_websocket {
-        let directory = instance::records(&ctx.dir, found.row.id);
-        let records = request.record_output.then(|| logs::Recording::new(name));
+        let own = ctx.clone();
+        let is_recorded = request.record_output;
         return ctx.operations.spawn(task, move |progress| async move {
-            let files = records.as_ref().map(|records| records.create(&directory)).transpose()?;
-            let mut program = access.run(&program, files).map_err(host_error)?;
-            let exit = program.wait().await.map_err(host_error)?;
-            if let Some(records) = records {
-                progress.add_metadata("output", records.urls());
-            }
+            let exit = if is_recorded {
+                Box::pin(recording::run(&own, &found.row, &access, &program, &progress)).await?
+            } else {
+                let mut program = access.run(&program, None).map_err(host_error)?;
+                program.wait().await.map_err(host_error)?
+            };
             finish(&progress, exit)
         });
     }

@@ -5,47 +5,15 @@ use host::path::Directory;
 use lxd_member::access::{Action, Caller, Object, authorize};
 use lxd_member::context::Context;
 use lxd_member::error::{Error, ErrorContext, Result};
+use lxd_resources::model::allowances::RECORDING;
 use lxd_resources::model::expand;
-use serde_json::{Value, json};
 use shared_api::paths;
-use std::fs::File;
 use std::io::ErrorKind;
-use std::path::{Path, PathBuf};
-use uuid::Uuid;
+use std::path::PathBuf;
+use tokio::fs::File;
 
 /// The files of liblxc. The log explains failed starts.
 const LIBLXC: [&str; 2] = ["lxc.log", "lxc.conf"];
-
-/// Files for the output of a program.
-pub(super) struct Recording {
-    instance: String,
-    /// Names of the files for output and errors.
-    names: [String; 2],
-}
-
-impl Recording {
-    pub(super) fn new(instance: &str) -> Self {
-        let id = Uuid::new_v4();
-        let names = ["stdout", "stderr"].map(|stream| format!("exec_{id}.{stream}"));
-        Self { instance: instance.to_owned(), names }
-    }
-
-    pub(super) fn create(&self, directory: &Path) -> Result<[File; 2]> {
-        let create = |name: &String| {
-            let path = directory.entry(name);
-            File::create_new(path).context("create a file for the output")
-        };
-        let [output, errors] = &self.names;
-        Ok([create(output)?, create(errors)?])
-    }
-
-    /// Returns the URLs of the files by the numbers of the streams.
-    pub(super) fn urls(&self) -> Value {
-        let [output, errors] = &self.names;
-        let url = |name: &String| paths::instance_log(&self.instance, name);
-        json!({"1": url(output), "2": url(errors)})
-    }
-}
 
 /// Returns the URLs of the logs of an instance of this member.
 pub async fn list_logs(ctx: &Context, project: &str, name: &str) -> Result<Vec<String>> {
@@ -59,24 +27,22 @@ pub async fn list_logs(ctx: &Context, project: &str, name: &str) -> Result<Vec<S
     Ok(names.iter().map(|log| paths::instance_log(name, log)).collect())
 }
 
-/// Returns a log of an instance of this member. It is empty before the first start.
-pub async fn read_log(
+/// Opens a log of an instance of this member. Those of liblxc are `None` before the first start.
+pub async fn open_log(
     ctx: &Context,
     who: &Caller,
     project: &str,
     name: &str,
     file: &str,
-) -> Result<Vec<u8>> {
+) -> Result<Option<File>> {
     let action = if LIBLXC.contains(&file) { Action::ViewSecrets } else { Action::Exec };
     authorize(who, action, &Object::instance(project, name))?;
 
     let path = directory(ctx, project, name).await?.entry(check(file)?);
-    match tokio::fs::read(path).await {
-        Err(error) if error.kind() == ErrorKind::NotFound && LIBLXC.contains(&file) => {
-            Ok(Vec::new())
-        }
+    match File::open(path).await {
+        Err(error) if error.kind() == ErrorKind::NotFound && LIBLXC.contains(&file) => Ok(None),
         Err(error) if error.kind() == ErrorKind::NotFound => Err(Error::not_found("not found")),
-        log => log.context("read the log"),
+        log => log.map(Some).context("read the log"),
     }
 }
 
@@ -105,5 +71,5 @@ fn check(file: &str) -> Result<&str> {
 }
 
 fn is_log(name: &str) -> bool {
-    LIBLXC.contains(&name) || name.starts_with("exec_") && !name.contains('/')
+    LIBLXC.contains(&name) || name.starts_with(RECORDING) && !name.contains('/')
 }

@@ -11,6 +11,7 @@ use lxd_member::db::tables::{config, snapshots};
 use lxd_member::error::{Error, Result};
 use lxd_member::operations::NewOperation;
 use lxd_resources::images::{self, Alias, Upload};
+use lxd_resources::model::allowances::Allowance;
 use lxd_resources::model::errors::host_error;
 use lxd_resources::model::expand::{self, Expanded};
 use lxd_resources::model::projects::Place;
@@ -58,7 +59,9 @@ pub async fn publish(ctx: &Context, place: Place<'_>, request: ImagesPost) -> Re
     operations.spawn(task, move |progress| async move {
         let files = images::Files { rootfs: None, ..images::new_files(&ctx)? };
         let (locked, found) = progress.unless_cancelled(lock_here(&ctx, &found.row)).await??;
-        let packed = pack(&ctx, &found, snapshot, &request.image, &compression, &files.metadata);
+        let allowance = images::allowance(&ctx, &project).await?;
+        let file = &files.metadata;
+        let packed = pack(&ctx, &found, snapshot, &request.image, &compression, file, &allowance);
         if let Err(error) = packed.await {
             let _ = std::fs::remove_file(&files.metadata);
             return Err(error);
@@ -92,6 +95,7 @@ async fn pack(
     request: &ImagePut,
     compression: &Compression,
     file: &Path,
+    allowance: &Allowance,
 ) -> Result<()> {
     let is_running = ctx.runtime.is_running(found.row.id);
     if is_running && snapshot.is_none() {
@@ -116,7 +120,7 @@ async fn pack(
                 let metadata = image::metadata(volume).map_err(|error| host_error(&error))?;
                 let architecture = facts::architecture_name(found.row.architecture).to_owned();
                 let metadata = ImageMetadata { architecture, ..describe(metadata, request) };
-                let packed = image::pack(volume, &metadata, compression, file).await;
+                let packed = image::pack(volume, &metadata, compression, file, allowance).await;
                 packed.map_err(|error| host_error(&error))?;
             }
             Ok(())

@@ -18,8 +18,8 @@ const CHUNK_BYTES: usize = 128 << 10;
 const QUIET: Duration = Duration::from_millis(100);
 /// Output that is sent after a program has ended, in bytes. An unprivileged process cannot make a pipe hold more.
 const REST_BYTES_MAX: usize = 1 << 20;
-/// The signal that ends a program whose client has disconnected.
-const KILL: i32 = 9;
+/// The signal that ends a program whose output has no receiver.
+pub(super) const KILL: i32 = 9;
 
 /// Returns the columns and rows of a terminal from those of a request.
 pub(super) fn size(width: i64, height: i64) -> (u16, u16) {
@@ -45,30 +45,54 @@ pub(super) async fn receive(
     let _ = input.shutdown().await;
 }
 
-/// Copies the output of the program to a client, and tells it the end. A slow client still receives everything that the
-/// program has written before `ended`.
-pub(super) async fn send(
-    mut output: impl AsyncRead + Unpin,
-    mut outgoing: Pin<Box<dyn Sink<Frame, Error = Error> + Send>>,
-    ended: &CancellationToken,
-) {
-    let mut buffer = vec![0; CHUNK_BYTES];
-    let mut patience = QUIET;
-    let mut rest = 0;
-    while rest < REST_BYTES_MAX {
-        let read = match ended.run_until_cancelled(output.read(&mut buffer)).await {
+/// The output of a program, which a background process may keep open.
+pub(super) struct Output<R> {
+    pub(super) reader: R,
+    buffer: Vec<u8>,
+    /// The time left of [`QUIET`].
+    patience: Duration,
+    /// The bytes that were read after the end of the program.
+    rest: usize,
+}
+
+impl<R: AsyncRead + Unpin> Output<R> {
+    pub(super) fn new(reader: R) -> Self {
+        Self { reader, buffer: vec![0; CHUNK_BYTES], patience: QUIET, rest: 0 }
+    }
+
+    /// Returns the next piece. A slow caller still receives everything that the program has written before `ended`.
+    pub(super) async fn read(&mut self, ended: &CancellationToken) -> Option<&[u8]> {
+        let Self { reader, buffer, patience, rest } = self;
+        if *rest >= REST_BYTES_MAX {
+            return None;
+        }
+
+        let read = match ended.run_until_cancelled(reader.read(buffer)).await {
             Some(read) => read,
             None => {
                 let start = Instant::now();
-                let read = timeout(patience, output.read(&mut buffer)).await.unwrap_or(Ok(0));
-                patience = patience.saturating_sub(start.elapsed());
-                rest += read.as_ref().unwrap_or(&0);
+                let read = timeout(*patience, reader.read(buffer)).await.unwrap_or(Ok(0));
+                *patience = patience.saturating_sub(start.elapsed());
+                *rest += read.as_ref().unwrap_or(&0);
                 read
             }
         };
+
         // A terminal fails when the last process has closed it.
-        let Ok(count @ 1..) = read else { break };
-        if outgoing.send(Frame::Data(buffer[..count].to_vec())).await.is_err() {
+        let Ok(count @ 1..) = read else { return None };
+        Some(&buffer[..count])
+    }
+}
+
+/// Copies the output of the program to a client, and tells it the end.
+pub(super) async fn send(
+    output: impl AsyncRead + Unpin,
+    mut outgoing: Pin<Box<dyn Sink<Frame, Error = Error> + Send>>,
+    ended: &CancellationToken,
+) {
+    let mut output = Output::new(output);
+    while let Some(data) = output.read(ended).await {
+        if outgoing.send(Frame::Data(data.to_vec())).await.is_err() {
             return;
         }
     }

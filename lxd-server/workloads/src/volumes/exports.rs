@@ -89,7 +89,7 @@ pub async fn create_backup(
     operations.spawn(task, move |progress| async move {
         exports::store(&ctx, volume.id, &backup, async |new| {
             let has_snapshots = !backup.instance_only;
-            let to = Destination::Stored(new);
+            let to = Destination::Stored { directory: new, project: &volume.project };
             write(&ctx, &progress, &volume, has_snapshots, &compression, to).await
         })
         .await?;

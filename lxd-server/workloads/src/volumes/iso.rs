@@ -2,10 +2,11 @@
 
 use super::create::{Draft, Origin, announce, build};
 use super::{CUSTOM, Subject, pool, task};
-use crate::data::stored::{Arriving, Room};
+use crate::data::stored::Arriving;
 use host::storage;
 use lxd_member::context::Context;
 use lxd_member::error::{Error, Result};
+use lxd_resources::model::allowances::Bound;
 use lxd_resources::model::errors::host_error;
 use shared_api::config::Map;
 use shared_api::operations::Operation;
@@ -36,8 +37,8 @@ pub async fn import_iso(ctx: &Context, subject: Subject<'_>, body: Arriving) -> 
     })
 }
 
-async fn room(ctx: &Context, draft: &Draft) -> Result<Room> {
+async fn room(ctx: &Context, draft: &Draft) -> Result<Bound> {
     let measured = storage::resources(&pool(ctx, &draft.pool).await?).await;
     let bytes = measured.map_err(|error| host_error(&error))?.space_available;
-    Ok(Room { bytes, name: "the free space of the storage pool" })
+    Ok(Bound { bytes, name: "the free space of the storage pool" })
 }

@@ -55,7 +55,8 @@ pub async fn create_backup(
     operations.spawn(task, move |progress| async move {
         store(&ctx, row.id.volume(), &backup, async |new| {
             let (_locked, found) = progress.unless_cancelled(lock_here(&ctx, &row)).await??;
-            write(&ctx, &found, backup.instance_only, &compression, Destination::Stored(new)).await
+            let to = Destination::Stored { directory: new, project: &found.row.project };
+            write(&ctx, &found, backup.instance_only, &compression, to).await
         })
         .await?;
         let source = backup_url(&project, &name, &backup.name);
