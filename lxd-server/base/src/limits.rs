@@ -39,6 +39,10 @@ pub const HANDSHAKES_MAX: usize = 256;
 pub const KNOWN_HANDSHAKES_MAX: usize = 1024;
 /// Size of the unread responses to one trusted client from which further large ones are rejected, in bytes.
 pub const UNREAD_BYTES_PER_CLIENT: usize = 256 << 20;
+/// Concurrent requests of one restricted client, including its event streams, SFTP sessions and forwarded WebSockets.
+pub const REQUESTS_PER_RESTRICTED_CLIENT: usize = 512;
+/// Size of the largest WebSocket message that a listener for events may send, in bytes. Its messages are ignored.
+pub const LISTENER_MESSAGE_BYTES_MAX: usize = 4096;
 /// Timeout of a TLS handshake.
 pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Timeout for receiving a request's headers, and for idle keep-alive connections.
@@ -51,7 +55,7 @@ pub const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 pub const SHUTDOWN_STARTS_TIMEOUT: Duration = Duration::from_secs(30);
 /// Interval of WebSocket pings, and timeout for sending a frame.
 pub const PING_INTERVAL: Duration = Duration::from_secs(10);
-/// Operations in memory, including finished ones.
+/// Operations in memory, including finished ones. A restricted client leaves as many places free as it uses.
 pub const OPERATIONS_MAX: usize = 10_000;
 /// Time for which a finished operation stays in the list, as in LXD.
 pub const OPERATION_LINGER: Duration = Duration::from_secs(5);

@@ -15,6 +15,8 @@ use tokio::time::{MissedTickBehavior, interval, timeout};
 use crate::http::extract::Query;
 use crate::http::revocation::Permitted;
 use crate::http::routing::{Router, Scope, get};
+use crate::http::slots::Slot;
+use crate::http::websocket;
 use base::limits;
 use lxd_member::access::{Action, Caller, Entity, EntityType, Object, Permit, authorize};
 use lxd_member::context::Context;
@@ -22,9 +24,6 @@ use lxd_member::error::{Error, Result};
 use lxd_member::events::Filter;
 use lxd_member::listen::json;
 use lxd_resources::events::{self, Listener};
-
-/// The longest message that a listener may send. Its messages are ignored.
-const MESSAGE_BYTES_MAX: usize = 4096;
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {
@@ -35,6 +34,7 @@ async fn listen(
     caller: Caller,
     State(ctx): State<Context>,
     query: Query,
+    slot: Slot,
     upgrade: Result<WebSocketUpgrade, WebSocketUpgradeRejection>,
 ) -> Result<Response> {
     let filter = filter(&query, &caller)?;
@@ -43,12 +43,11 @@ async fn listen(
     authorize(&caller, Action::View, &object)?;
 
     let Ok(upgrade) = upgrade else { return Ok(no_upgrade()) };
-    let upgrade = upgrade.max_message_size(MESSAGE_BYTES_MAX).max_frame_size(MESSAGE_BYTES_MAX);
-    let upgrade = upgrade.protocols([SOCKET_PROTOCOL]);
+    let upgrade = websocket::for_listener(upgrade).protocols([SOCKET_PROTOCOL]);
     // Subscribe before responding, so that the client does not miss the events of its next request.
     let events = events::listen(&ctx, filter).await;
     let permit = Permit { who: caller, action: Action::View, object };
-    Ok(upgrade.on_upgrade(|socket| serve(ctx, socket, permit, events)))
+    Ok(upgrade.on_upgrade(|socket| slot.hold(serve(ctx, socket, permit, events))))
 }
 
 /// Returns the requested kinds and project, if the caller may see them.

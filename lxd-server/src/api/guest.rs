@@ -12,6 +12,7 @@ use futures::stream::unfold;
 use super::images;
 use crate::http::extract::{Path, Query};
 use crate::http::routing::get;
+use crate::http::websocket;
 use lxd_member::context::Context;
 use lxd_member::error::Error;
 use lxd_member::listen::json;
@@ -112,7 +113,7 @@ async fn events(
     let kinds = query.get("type").map(|kinds| kinds.split(',').map(str::to_owned).collect());
     let changes = guest.changes(&ctx, kinds).await?;
     if let Ok(upgrade) = upgrade {
-        return Ok(upgrade.on_upgrade(|socket| send(changes, socket)));
+        return Ok(websocket::for_listener(upgrade).on_upgrade(|socket| send(changes, socket)));
     }
     let lines = unfold(changes, async |mut changes| {
         let change = changes.next().await?;

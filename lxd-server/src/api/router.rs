@@ -23,7 +23,7 @@ use crate::http::routing::{self, Rule, Scope};
 use crate::http::shared_lists::{self, SharedLists};
 use crate::http::{
     authorization, cors, detach_writes, entitlements, error, fairness, job_steps, owner,
-    request_metrics, stale_reads,
+    request_metrics, slots, stale_reads,
 };
 use crate::idempotency::{self, runs::RunningRequests};
 use lxd_member::context::Context;
@@ -126,6 +126,7 @@ fn routes(ctx: Context) -> Router {
         .layer(middleware::from_fn_with_state(ctx.clone(), owner::dispatch))
         .layer(middleware::from_fn_with_state(ctx.clone(), owner::reject_on_witness))
         .layer(middleware::from_fn(job_steps::join))
+        .layer(middleware::from_fn_with_state(Arc::<slots::Slots>::default(), slots::limit))
         .layer(middleware::from_fn(detach_writes::detach))
         .layer(middleware::from_fn_with_state(Arc::new(fairness::Shares::new()), fairness::limit))
         .layer(middleware::from_fn_with_state(ctx.clone(), reject_methods))

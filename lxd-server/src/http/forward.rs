@@ -17,6 +17,7 @@ use super::authentication::{
     FORWARDED_ADDRESS, FORWARDED_PROTOCOL, FORWARDED_READ_ONLY, FORWARDED_USERNAME, forwarded_as,
 };
 use super::bearer;
+use super::slots::Slot;
 use lxd_member::access::{Caller, not_authorized};
 use lxd_member::context::Context;
 use lxd_member::error::{Error, ErrorContext, Kind, Result};
@@ -55,6 +56,7 @@ pub(super) async fn forward(
     }
 
     let slot = member.remote.reserve()?;
+    let client_slot = Slot::of(request.extensions());
     let client = upgrade::on(&mut request);
     let is_change = request.method() != Method::GET;
     let sent = tokio::select! {
@@ -65,7 +67,7 @@ pub(super) async fn forward(
     let mut response = http::Response::<reqwest::Body>::from(response);
     *response.headers_mut() = end_to_end(std::mem::take(response.headers_mut()));
     if response.status() == StatusCode::SWITCHING_PROTOCOLS {
-        tokio::spawn(copy(client, upgrade::on(&mut response), slot));
+        tokio::spawn(client_slot.hold(copy(client, upgrade::on(&mut response), slot)));
         return Ok(response.map(|_| Body::empty()));
     }
     // The slot is occupied until the end of the body.

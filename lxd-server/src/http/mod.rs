@@ -20,5 +20,6 @@ pub mod respond;
 pub mod revocation;
 pub mod routing;
 pub(crate) mod shared_lists;
+pub(crate) mod slots;
 pub(crate) mod stale_reads;
 pub(crate) mod websocket;

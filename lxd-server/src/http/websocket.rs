@@ -4,12 +4,18 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use axum::Error;
-use axum::extract::ws::{Message, WebSocket};
+use axum::extract::ws::{Message, WebSocket, WebSocketUpgrade};
 use futures::{Sink, SinkExt, Stream, StreamExt};
 use tokio::runtime::Handle;
 use tokio::time::timeout;
 
 use base::limits;
+
+/// Limits the messages of a client that only listens for events.
+pub(crate) fn for_listener(upgrade: WebSocketUpgrade) -> WebSocketUpgrade {
+    let bytes = limits::LISTENER_MESSAGE_BYTES_MAX;
+    upgrade.max_message_size(bytes).max_frame_size(bytes)
+}
 
 /// A WebSocket that is closed in the background when it is dropped.
 pub(crate) struct Closing(Option<WebSocket>);

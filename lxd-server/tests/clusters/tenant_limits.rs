@@ -6,6 +6,7 @@ use std::path::PathBuf;
 
 use axum::body::{Body, Bytes};
 use axum::routing::get;
+use base::limits;
 use futures::{StreamExt, stream};
 use http_body_util::BodyExt;
 
@@ -182,4 +183,20 @@ fn logs_and_metadata_of_any_size_are_not_read_into_memory() -> Outcome {
     let source = json!({"type": "instance", "name": "web"});
     rejected(one.post("/1.0/images", json!({"source": source})), "the limit for metadata.yaml");
     Ok(())
+}
+
+#[test]
+fn a_restricted_client_has_a_limited_number_of_requests_in_progress() -> Outcome {
+    let [one] = cluster()?;
+    let tenant = one.tenant("default")?;
+    instance_with_log(&one)?;
+    let download = |_| tenant.open(&format!("{WEB}/logs/exec_1.stdout"));
+
+    let mut unread = Vec::from_iter((0..limits::REQUESTS_PER_RESTRICTED_CLIENT).map(download));
+    assert!(unread.iter().all(|response| response.status().is_success()));
+    assert_eq!(tenant.get("/1.0/profiles").unwrap_err().status, 429);
+    one.tenant("default")?.get("/1.0/profiles")?;
+
+    unread.pop();
+    tenant.get("/1.0/profiles").map(drop)
 }

@@ -90,6 +90,11 @@ impl Caller {
     pub fn is_admin(&self) -> bool {
         self.may(Action::Administer, Entity::Server)
     }
+
+    /// Returns the id under which the usage of a trusted client is limited, unless it is an administrator.
+    pub fn restricted_id(&self) -> Option<&str> {
+        self.principal().filter(|_| !self.is_admin()).map(|own| own.id.as_str())
+    }
 }
 
 impl<'a> Entity<'a> {

@@ -104,7 +104,7 @@ impl Operations {
     /// list for [`limits::OPERATION_LINGER`] and is known for [`limits::OPERATION_RESULT`].
     ///
     /// # Errors
-    /// Busy if there are [`limits::OPERATIONS_MAX`] operations.
+    /// Busy if there are [`limits::OPERATIONS_MAX`] operations, or a restricted client has its share of them.
     pub fn spawn<W, F>(&self, task: NewOperation, work: W) -> Result<Operation>
     where
         W: FnOnce(Progress) -> F,
@@ -270,7 +270,8 @@ impl Operations {
         };
         {
             let mut entries = self.entries();
-            if entries.len() >= limits::OPERATIONS_MAX {
+            let free = limits::OPERATIONS_MAX.saturating_sub(entries.len());
+            if free == 0 || entry.has_used_share(&entries, free) {
                 return Err(Error::new(Kind::Busy, "Too many operations"));
             }
             entries.insert(operation.id, entry.clone());
@@ -287,6 +288,22 @@ impl Operations {
 
     fn entries(&self) -> MutexGuard<'_, HashMap<Uuid, Entry>> {
         self.0.entries.lock()
+    }
+}
+
+impl Entry {
+    /// Returns whether the entry is of a restricted client that has as many operations as there are free places.
+    fn has_used_share(&self, entries: &HashMap<Uuid, Self>, free: usize) -> bool {
+        let Some(client) = self.permit.as_ref().and_then(|permit| permit.who.restricted_id())
+        else {
+            return false;
+        };
+
+        let is_own = |entry: &&Self| {
+            let owner = entry.permit.as_ref().and_then(|permit| permit.who.principal());
+            owner.is_some_and(|owner| owner.id == client)
+        };
+        entries.len() >= free && entries.values().filter(is_own).count() >= free
     }
 }
 

@@ -5,6 +5,7 @@ use shared_api::events::Kind;
 use tokio::sync::oneshot;
 
 use super::*;
+use crate::access::{Action, Caller, Entity, Principal, Proof, Rights};
 use crate::events::Filter;
 
 fn registry() -> Operations {
@@ -134,4 +135,20 @@ async fn the_number_of_operations_is_limited() {
     }
     let rejected = operations.spawn(task("a"), |_| async { Ok(()) }).unwrap_err();
     assert_eq!(rejected.message, "Too many operations");
+}
+
+#[tokio::test]
+async fn a_restricted_client_leaves_operations_for_others() {
+    let operations = registry();
+    let spawn_all = |name: &str, rights| {
+        let principal = Principal::of_certificate(name, name, rights);
+        let who = Caller::client(Proof::Token(1), principal, ([127, 0, 0, 1], 1).into());
+        let spawn = || operations.spawn(task("a"), |_| async { Ok(()) }).ok();
+        let permit = Permit::new(&who, Action::View, Entity::Server);
+        PERMIT.sync_scope(permit, || std::iter::from_fn(spawn).count())
+    };
+
+    assert_eq!(spawn_all("first", Rights::default()), limits::OPERATIONS_MAX / 2);
+    assert_eq!(spawn_all("second", Rights::default()), limits::OPERATIONS_MAX / 4);
+    assert_eq!(spawn_all("admin", Rights::of_admin()), limits::OPERATIONS_MAX / 4);
 }

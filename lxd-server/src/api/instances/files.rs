@@ -15,6 +15,7 @@ use crate::http::owner::Owner;
 use crate::http::respond::{Empty, Sync};
 use crate::http::revocation;
 use crate::http::routing::{Router, Scope, get, post};
+use crate::http::slots::Slot;
 use lxd_member::access::{Action, Caller};
 use lxd_member::context::Context;
 use lxd_member::error::{Error, Result};
@@ -46,6 +47,7 @@ async fn sftp(
     State(ctx): State<Context>,
     Path(name): Path<String>,
     query: Query,
+    slot: Slot,
     mut request: Request,
 ) -> Result<Response> {
     let session = instances::open_sftp(&ctx, query.project(), &name).await?;
@@ -54,7 +56,7 @@ async fn sftp(
     }
     let connection = hyper::upgrade::on(&mut request);
     let revoked = revocation::revoked(&ctx, request.extensions_mut().remove());
-    tokio::spawn(async move {
+    tokio::spawn(slot.hold(async move {
         // Fails if the client has disconnected.
         if let Ok(connection) = connection.await {
             tokio::select! {
@@ -62,7 +64,7 @@ async fn sftp(
                 () = revoked => {}
             }
         }
-    });
+    }));
     let headers = [(header::CONNECTION, "Upgrade"), (header::UPGRADE, "sftp")];
     Ok((StatusCode::SWITCHING_PROTOCOLS, headers).into_response())
 }
