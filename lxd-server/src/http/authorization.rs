@@ -18,7 +18,7 @@ use lxd_member::context::Context;
 use lxd_member::error::{Error, Kind, Result};
 use lxd_member::operations;
 use lxd_resources::model::policy::Policy;
-use lxd_resources::model::projects;
+use lxd_resources::model::{project_limits, projects};
 
 /// Checks that the caller may take the action of the route, and adds the [`Permit`] to the request.
 pub(super) async fn admit(
@@ -71,6 +71,10 @@ pub(crate) async fn require(
     }
 
     let permit = permit.clone();
+    if request.method() != Method::DELETE && may_fill_database(&permit) {
+        project_limits::check_database(&ctx.db, &permit.object.project).await?;
+    }
+
     let request = request.map(|body| revocation::limit(&ctx, &permit, body));
     let response = operations::under(permit.clone(), next.run(request)).await;
     Ok(response.map(|body| revocation::limit_stream(&ctx, &permit, body)))
@@ -95,6 +99,13 @@ pub(crate) fn unsupported(method: &Method) -> Error {
         | Method::DELETE => Error::new(Kind::NotImplemented, "not implemented"),
         _ => Error::not_found(format_args!("Method \"{method}\" not found")),
     }
+}
+
+/// Returns whether a restricted client may add data to the objects of a project under this permit.
+fn may_fill_database(Permit { who, action, object }: &Permit) -> bool {
+    matches!(action, Action::Create | Action::Edit | Action::ManageSnapshots)
+        && object.kind.is_in_project()
+        && who.restricted_id().is_some()
 }
 
 /// Returns the project of a request, or the server if it has none.

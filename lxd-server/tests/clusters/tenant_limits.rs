@@ -200,3 +200,35 @@ fn a_restricted_client_has_a_limited_number_of_requests_in_progress() -> Outcome
     unread.pop();
     tenant.get("/1.0/profiles").map(drop)
 }
+
+#[test]
+fn a_restricted_client_only_deletes_objects_beyond_the_database_limit() -> Outcome {
+    let [one] = cluster()?;
+    let keys = json!({"limits.database": "100kB", "features.networks": "true"});
+    one.create_project("shop", keys)?.init("web", json!({}))?;
+    one.post("/1.0/profiles", json!({"name": "foreign", "description": "a".repeat(200_000)}))?;
+    let tenant = one.tenant("shop")?;
+
+    let text = "a".repeat(100_000);
+    let source = json!({"type": "none"});
+    let devices = json!({"root": {"type": "disk", "pool": "local", "path": "/", "user.a": text}});
+    for (collection, mut object) in [
+        ("/1.0/profiles", config("user.a", &text)),
+        ("/1.0/profiles", json!({"description": text})),
+        ("/1.0/profiles", json!({"devices": devices})),
+        ("/1.0/instances", json!({"source": source, "config": {"user.a": text}})),
+        ("/1.0/instances", json!({"source": source, "devices": devices})),
+        ("/1.0/network-acls", config("user.a", &text)),
+        (LOCAL, config("user.a", &text)),
+    ] {
+        object["name"] = "large".into();
+        tenant.post(collection, object)?;
+        rejected(tenant.post("/1.0/profiles", json!({"name": "small"})), "limits.database");
+        rejected(tenant.patch(WEB, config("user.a", "b")), "limits.database");
+        rejected(tenant.snapshot(WEB, ""), "limits.database");
+
+        one.project("shop").patch(WEB, config("user.a", "b"))?;
+        tenant.delete(&format!("{collection}/large"))?;
+    }
+    tenant.snapshot(WEB, "")
+}

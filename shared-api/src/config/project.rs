@@ -15,6 +15,8 @@ pub const IMAGES: &str = "features.images";
 pub const VOLUMES: &str = "features.storage.volumes";
 /// Whether a project has its own networks and network ACLs.
 pub const NETWORKS: &str = "features.networks";
+/// The size of a project's objects in the database from which restricted clients can only delete them.
+pub const DATABASE: &str = "limits.database";
 /// The kinds of objects that a project can have separately from `default`.
 pub const FEATURES: [&str; 4] = [IMAGES, NETWORKS, PROFILES, VOLUMES];
 /// The features that are on in a new project unless the request says otherwise.
@@ -31,6 +33,12 @@ pub const KEYS: &[Key] = &[
     key("images.default_architecture", Type::Text(architecture), "", "Preferred architecture"),
     key("limits.containers", Type::Text(uint32), "", "Maximum number of containers"),
     key("limits.cpu", Type::Text(uint32), "", "Maximum sum of the instances' limits.cpu"),
+    key(
+        DATABASE,
+        Type::Size,
+        "256MiB",
+        "Size of its objects in the database, for restricted clients",
+    ),
     key("limits.disk", Type::Size, "", "Maximum sum of the sizes of root disks and volumes"),
     key("limits.instances", Type::Text(uint32), "", "Maximum number of instances"),
     key("limits.memory", Type::Size, "", "Maximum sum of the instances' limits.memory"),

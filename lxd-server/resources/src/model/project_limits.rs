@@ -5,13 +5,14 @@ use super::expand::{self, Expanded};
 use super::names;
 use super::root_disk::RootDisk;
 use host::storage::volumes::Quota;
-use lxd_member::db::Tx;
 use lxd_member::db::tables::images::{self, Image};
 use lxd_member::db::tables::instances;
 use lxd_member::db::tables::projects::{self, Project};
-use lxd_member::db::tables::volumes;
+use lxd_member::db::tables::{project_sizes, volumes};
+use lxd_member::db::{Database, Tx};
 use lxd_member::error::{Error, Result};
-use shared_api::config::{Devices, Map, device, machine};
+use shared_api::config::project::DATABASE;
+use shared_api::config::{Devices, Effective, Map, device, machine};
 use shared_api::instances::InstanceKind;
 use shared_api::size::Size;
 use std::collections::BTreeMap;
@@ -122,6 +123,24 @@ pub(crate) fn check_image(tx: &mut Tx<'_>, project: &Project, new: &Image) -> Re
     let sum = disk_with_images(tx, project)?.saturating_add(new.size.unsigned_abs());
     check_sum(project, DISK, limit, Ok(sum))
         .map_err(|error| error.prefix("The project has no room for the image"))
+}
+
+/// Returns an error if the objects of a project have reached `limits.database`.
+pub async fn check_database(db: &Database, project: &str) -> Result<()> {
+    let checked = db.read_local(|tx| {
+        let Some(project) = projects::by_name(tx, project)? else { return Ok(()) };
+        let value = Effective::project(&project.config).get(DATABASE);
+        let limit = value.parse().map_or(u64::MAX, Size::bytes);
+        if project_sizes::bytes(tx, &project)? < limit {
+            return Ok(());
+        }
+
+        Err(Error::forbidden(format_args!(
+            "Reached maximum aggregate value \"{value}\" for \"{DATABASE}\" in project \"{}\"; delete snapshots or other objects",
+            project.name
+        )))
+    });
+    checked.await
 }
 
 /// Returns `limits.disk` of a project, in bytes.

@@ -45,6 +45,7 @@ pub mod placement_reservations;
 pub mod places;
 pub mod policies;
 pub mod profiles;
+pub mod project_sizes;
 pub mod projects;
 pub mod provider_groups;
 pub mod references;
