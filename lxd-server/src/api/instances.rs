@@ -134,7 +134,7 @@ async fn place_new(request: &mut Arrival) -> Result<Option<OtherMember>> {
 
     add_kind(query, &mut new);
     instances::inherit(ctx, &place, &mut new).await?;
-    let needs = instances::needs(ctx, query.project(), &new).await;
+    let needs = instances::needs(ctx, place, &new).await;
     let placement = owned::place_request(ctx, place, query.target(), &new, &needs).await?;
     *reservation = placement.reservation;
     Ok(placement.member)

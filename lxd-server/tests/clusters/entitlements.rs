@@ -179,18 +179,18 @@ fn the_editor_of_an_instance_reaches_no_other_objects_through_it() -> Outcome {
 
 #[test]
 fn the_right_to_create_images_does_not_publish_existing_ones() -> Outcome {
-    let [one, _two] = cluster()?;
+    let [one] = cluster()?;
     let creator = one.identity("creator", &["project /1.0/projects/default can_create_images"])?;
     let fingerprint = one.get("/1.0/images/aliases/tiny")?["target"].take();
     let image = format!("/1.0/images/{}", fingerprint.as_str().unwrap());
-    let server = one.get("/1.0")?["environment"].take();
 
-    // With the secret, this server stands in for one that only claims to have the image.
-    let source = json!({
-        "type": "image", "protocol": "lxd", "fingerprint": fingerprint, "certificate": server["certificate"],
-        "server": format!("https://{}", server["addresses"][0].as_str().unwrap()),
-        "secret": one.post(&format!("{image}/secret"), json!({}))?["metadata"]["secret"],
-    });
+    // The member contacts no server for an alias that it has downloaded before.
+    let server = "https://images.invalid";
+    let record =
+        format!("INSERT INTO images_source SELECT id, '{server}', 'lxd', '', 'a' FROM images");
+    one.block_on(one.ctx().db.execute(&record)).unwrap();
+
+    let source = json!({"type": "image", "protocol": "lxd", "server": server, "alias": "a"});
     rejected(creator.post("/1.0/images", json!({"public": true, "source": source})), DENIED);
     assert_eq!(one.get(&image)?["public"], false);
     Ok(())

@@ -23,6 +23,7 @@ pub(crate) mod fake;
 mod fan;
 mod grants;
 mod identities;
+mod image_servers;
 mod images;
 mod imports;
 mod instances;

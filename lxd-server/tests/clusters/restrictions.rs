@@ -8,9 +8,13 @@ use super::*;
 const PROJECT: &str = "/1.0/projects/p";
 const C1: &str = "/1.0/instances/c1";
 
-/// Restrictions for the networks of a project, which `project_networks.rs` tests.
-const OF_NETWORKS: [&str; 3] =
-    ["restricted.networks.subnets", "restricted.networks.uplinks", "restricted.networks.zones"];
+/// The restrictions that `image_servers.rs` and `project_networks.rs` test.
+const ELSEWHERE: [&str; 4] = [
+    "restricted.images.servers",
+    "restricted.networks.subnets",
+    "restricted.networks.uplinks",
+    "restricted.networks.zones",
+];
 
 /// Each restriction with a value that blocks a profile, one that allows it, and the key or device of the profile.
 const OF_PROFILES: &[(&str, [&str; 2], &str)] = &[
@@ -60,7 +64,7 @@ fn every_restriction_blocks_something() -> Outcome {
     let supported = KEYS.iter().filter(|key| key.usage != Usage::Unsupported);
     for key in supported.map(|key| key.name).filter(|key| key.starts_with("restricted.")) {
         assert!(
-            tested.iter().any(|one| one == key) || OF_NETWORKS.contains(&key),
+            tested.iter().any(|one| one == key) || ELSEWHERE.contains(&key),
             "{key} has no case"
         );
     }

@@ -12,6 +12,7 @@ pub mod fan;
 pub mod floating;
 pub mod forward;
 pub mod idmap;
+pub mod image_servers;
 pub mod instance;
 pub mod interface_names;
 pub mod keep;

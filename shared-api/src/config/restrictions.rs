@@ -17,7 +17,7 @@ use super::nic::has_vlans;
 use super::project::is_restricted;
 use super::project_networks::{SUBNETS, UPLINKS, ZONES, subnets};
 use super::usable::changed;
-use super::{Devices, Effective, Map, Schedule, idmap, placement, protect};
+use super::{Devices, Effective, Map, Schedule, idmap, image_servers, placement, protect};
 
 /// The key that applies the restrictions to all clients.
 pub const RESTRICTED: &str = "restricted";
@@ -67,6 +67,7 @@ pub const KEYS: &[Key] = &[
     key("restricted.devices.usb", BLOCK, "block", "USB devices"),
     key("restricted.idmap.gid", Text(idmap::check_ranges), "", "Host groups for raw.idmap"),
     key("restricted.idmap.uid", Text(idmap::check_ranges), "", "Host users for raw.idmap"),
+    key(image_servers::SERVERS, Text(image_servers::check), "", "Image servers, instead of all"),
     key(NETWORKS, Text(any), "", "Networks that the project sees and uses, instead of all"),
     key(SUBNETS, Text(subnets), "", "External addresses of its networks, as UPLINK:SUBNET"),
     key(UPLINKS, Text(any), "", "Uplinks that its networks may use"),

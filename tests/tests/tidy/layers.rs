@@ -41,6 +41,7 @@ const CRATES: &[(&str, &[&str])] = &[
             "lxd-server/commands/",
             "lxd-server/member/",
             "lxd-server/host/src/image/download.rs",
+            "lxd-server/host/src/image/reach.rs",
             "lxd-server/host/src/notify/",
             "lxd-server/host/src/oidc.rs",
             "tests/",

@@ -4,12 +4,16 @@ use std::error::Error as StdError;
 use std::path::Path;
 
 use reqwest::header::{CONTENT_RANGE, RANGE};
-use reqwest::{Certificate, ClientBuilder, NoProxy, Proxy, Response, StatusCode, Url};
+use reqwest::{
+    Certificate, ClientBuilder, Method, NoProxy, Proxy, RequestBuilder, Response, StatusCode, Url,
+};
 use serde::de::DeserializeOwned;
 use sha2::{Digest, Sha256};
 use shared_api::architecture::Architecture;
 use shared_api::download::{Proxies, Resumption, without_credentials};
+use shared_api::fingerprint::Fingerprint;
 
+use super::reach::{Guard, Reach};
 use super::simplestreams::Image;
 use super::{Error, Files};
 use crate::allowance::{Allowance, Writer};
@@ -39,26 +43,41 @@ pub struct Offer {
 pub struct Client {
     http: reqwest::Client,
     proxies: Proxies,
+    guard: Guard,
 }
 
 impl Client {
     /// Creates a client that trusts the authorities of the system or, if a certificate is given as PEM, only that one.
-    pub fn new(certificate: Option<&str>, proxies: Proxies) -> Result<Self, Error> {
+    pub async fn new(
+        certificate: Option<&str>,
+        proxies: Proxies,
+        reach: Reach,
+    ) -> Result<Self, Error> {
         let mut builder = reqwest::Client::builder();
         if let Some(pem) = certificate {
             let certificate = Certificate::from_pem(pem.as_bytes()).map_err(invalid_certificate)?;
             builder = builder.tls_certs_only([certificate]);
         }
-        Self::build(builder, proxies)
+        Self::build(builder, proxies, reach).await
     }
 
     /// Creates a client with these TLS settings, which may accept a single certificate.
-    pub fn with_tls(config: rustls::ClientConfig, proxies: Proxies) -> Result<Self, Error> {
-        Self::build(reqwest::Client::builder().tls_backend_preconfigured(config), proxies)
+    pub async fn with_tls(
+        config: rustls::ClientConfig,
+        proxies: Proxies,
+        reach: Reach,
+    ) -> Result<Self, Error> {
+        Self::build(reqwest::Client::builder().tls_backend_preconfigured(config), proxies, reach)
+            .await
     }
 
-    fn build(builder: ClientBuilder, proxies: Proxies) -> Result<Self, Error> {
-        let builder = builder
+    async fn build(builder: ClientBuilder, proxies: Proxies, reach: Reach) -> Result<Self, Error> {
+        let urls = [&proxies.http, &proxies.https].into_iter().flatten();
+        let urls = Vec::from_iter(urls.filter_map(|text| proxy_url(text)));
+        let guard = Guard::new(reach, urls).await;
+
+        let builder = guard
+            .install(builder)
             .user_agent(concat!("lxd/", env!("CARGO_PKG_VERSION")))
             .connect_timeout(limits::DOWNLOAD_SILENCE)
             .read_timeout(limits::DOWNLOAD_SILENCE)
@@ -66,7 +85,7 @@ impl Client {
             .referer(false)
             .no_proxy();
         let builder = parse_proxies(&proxies)?.into_iter().fold(builder, ClientBuilder::proxy);
-        Ok(Self { http: builder.build().map_err(invalid_certificate)?, proxies })
+        Ok(Self { http: builder.build().map_err(invalid_certificate)?, proxies, guard })
     }
 
     /// Downloads an image to new files and checks its fingerprint. After an error, the files may be incomplete.
@@ -98,14 +117,21 @@ impl Client {
         let own = Architecture::from_id(crate::facts::architecture_id());
         let guests = own.into_iter().flat_map(Architecture::guests).map(Architecture::name);
         let guests = Vec::from_iter(guests).join(", ");
-        let request = self.http.head(url).header("LXD-Server-Architectures", guests);
+        let request = self.request(Method::HEAD, url)?.header("LXD-Server-Architectures", guests);
         let response = request.header("LXD-Server-Version", "5.0.2").send().await;
         let response = response.map_err(|error| self.failed(url, &error))?;
         let header = |name: &'static str| {
             let value = response.headers().get(name).and_then(|value| value.to_str().ok());
             value.map(str::to_owned).ok_or(Error::MissingHeader(name))
         };
-        Ok(Offer { fingerprint: header("LXD-Image-Hash")?, url: header("LXD-Image-URL")? })
+        let fingerprint = header("LXD-Image-Hash")?;
+        if !fingerprint.is_empty() && fingerprint.parse::<Fingerprint>().is_err() {
+            return Err(malformed(url, "the header LXD-Image-Hash is not a fingerprint"));
+        }
+
+        let file = header("LXD-Image-URL")?;
+        Url::parse(&file).map_err(|_| malformed(url, "the header LXD-Image-URL is not a URL"))?;
+        Ok(Offer { fingerprint, url: file })
     }
 
     /// Streams a URL into a file and adds its data to `hash`. The download continues if it ends with an
@@ -149,7 +175,7 @@ impl Client {
     ) -> Result<Response, Error> {
         while let Some(pause) = state.next_attempt() {
             tokio::time::sleep(pause).await;
-            match self.http.get(url).header(RANGE, state.range()).send().await {
+            match self.request(Method::GET, url)?.header(RANGE, state.range()).send().await {
                 Ok(response) if response.status().is_success() => {
                     let range = response.headers().get(CONTENT_RANGE);
                     if state.begin(range.and_then(|range| range.to_str().ok())) {
@@ -189,11 +215,19 @@ impl Client {
     }
 
     pub(super) async fn get(&self, url: &str) -> Result<Response, Error> {
-        let response = self.http.get(url).send().await.map_err(|error| self.failed(url, &error))?;
+        let response = self.request(Method::GET, url)?.send().await;
+        let response = response.map_err(|error| self.failed(url, &error))?;
         match response.status() {
             status if status.is_success() => Ok(response),
             status => Err(malformed(url, &status.to_string())),
         }
+    }
+
+    /// Begins a request, if its server is within the [`Reach`].
+    fn request(&self, method: Method, url: &str) -> Result<RequestBuilder, Error> {
+        let parsed = Url::parse(url).map_err(|error| malformed(url, &error.to_string()))?;
+        self.guard.check(&parsed).map_err(|error| malformed(url, &error.to_string()))?;
+        Ok(self.http.request(method, parsed))
     }
 
     /// Describes a failed request. The cause of a failed connection may be at the proxy.
@@ -233,15 +267,18 @@ pub fn parse_proxies(proxies: &Proxies) -> Result<Vec<Proxy>, Error> {
     let mut parsed = Vec::new();
     for (scheme, text) in [("http", &proxies.http), ("https", &proxies.https)] {
         let Some(text) = text else { continue };
-        let prefix = if text.contains("://") { "" } else { "http://" };
-        let url = Url::parse(&format!("{prefix}{text}")).ok();
-        let url = url.filter(|url| ["http", "https"].contains(&url.scheme()) && url.path() == "/");
-        let url = url.ok_or(Error::InvalidProxy(scheme))?;
+        let url = proxy_url(text).ok_or(Error::InvalidProxy(scheme))?;
         let proxy = if scheme == "http" { Proxy::http(url) } else { Proxy::https(url) };
         let proxy = proxy.map_err(|_| Error::InvalidProxy(scheme))?;
         parsed.push(proxy.no_proxy(NoProxy::from_string(&proxies.exceptions())));
     }
     Ok(parsed)
+}
+
+fn proxy_url(text: &str) -> Option<Url> {
+    let prefix = if text.contains("://") { "" } else { "http://" };
+    let url = Url::parse(&format!("{prefix}{text}")).ok();
+    url.filter(|url| ["http", "https"].contains(&url.scheme()) && url.path() == "/")
 }
 
 /// Describes an invalid document without quoting it. A client may choose a URL that only the member should read.

@@ -6,6 +6,7 @@ use std::path::Path;
 use futures::{Stream, TryStreamExt};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
+use shared_api::fingerprint::Fingerprint;
 use shared_api::images::{Image, ImageAliasesEntry};
 use shared_api::paths;
 use tokio_util::bytes::Bytes;
@@ -36,6 +37,8 @@ impl Source<'_> {
     /// Returns the image with an alias or a fingerprint.
     pub async fn find(&self, client: &Client, name: &str) -> Result<Image, Error> {
         let alias = self.get::<ImageAliasesEntry>(client, &paths::image_alias(name)).await;
+        // Errors contain the URL, which must not quote any other text of an answer.
+        let alias = alias.ok().filter(|alias| alias.target.parse::<Fingerprint>().is_ok());
         let fingerprint = alias.map_or(name.to_owned(), |alias| alias.target);
         self.get(client, &paths::image(fingerprint)).await
     }

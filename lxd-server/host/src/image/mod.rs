@@ -7,6 +7,7 @@ mod layout;
 pub mod lxd;
 mod machine;
 mod pack;
+mod reach;
 pub mod simplestreams;
 mod unpack;
 
@@ -15,6 +16,7 @@ pub use disk::Disk;
 pub(crate) use layout::check_data_in_root;
 pub use layout::{check, check_types, has_root};
 pub use pack::{metadata, pack};
+pub use reach::{Reach, names_this_host};
 pub(super) use unpack::{Unpacker, compressor_of};
 pub use unpack::{extension, kind, unpack};
 

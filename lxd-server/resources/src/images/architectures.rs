@@ -44,7 +44,7 @@ pub async fn offered_architectures(
     if hosts.len() < 2 || server.protocol != "simplestreams" {
         return Ok(Vec::new());
     }
-    let (_, catalog) = remote::open(ctx, server).await?;
+    let (_, catalog) = remote::open(ctx, project, server).await?;
     Ok(offered(&catalog, &server.name, server.kind.unwrap_or_default(), &hosts, default))
 }
 

@@ -3,7 +3,7 @@
 use super::import::{Upload, import};
 use super::proxies::proxies;
 use super::remote::{Server, from_server};
-use super::{Alias, Files, allowance, find, home, new_files, profiles, task, url};
+use super::{Alias, Files, Requester, allowance, find, home, new_files, profiles, task, url};
 use crate::model::errors::host_error;
 use crate::model::projects;
 use host::image::download::{Client, Progress as Download};
@@ -61,7 +61,9 @@ async fn by_url(
     if request.source.url.is_empty() {
         return Err(Error::invalid("Missing URL"));
     }
-    let client = Client::new(None, proxies(ctx).await?).map_err(|error| host_error(&error))?;
+    let reach = Requester::of(who).reach(ctx, project, &request.source.url).await?;
+    let client = Box::pin(Client::new(None, proxies(ctx).await?, reach)).await;
+    let client = client.map_err(|error| host_error(&error))?;
     let offer = client.offer(&request.source.url).await.map_err(|error| host_error(&error))?;
     let files = Files { rootfs: None, ..new_files(ctx)? };
     let file = allowance(ctx, project).await?.create(&files.metadata).await;
@@ -109,6 +111,7 @@ async fn by_name(
         kind: super::requested_kind(&source.server.image_type)?,
         secret: source.secret.clone(),
         project: source.project.clone(),
+        requester: Requester::of(who),
     };
     let known = super::list(&ctx.db, project, false).await?;
     let fingerprint = from_server(ctx, project, &server, |done| report(progress, done)).await?;

@@ -23,14 +23,14 @@ pub(super) async fn newest(
     server: &Server,
     progress: impl FnMut(Progress) + Send,
 ) -> Result<String> {
-    let client = client(ctx, server).await?;
+    let client = Box::pin(client(ctx, project, server)).await?;
     let source = Source { server: &server.url, secret: &server.secret, project: &server.project };
     let found = source.find(&client, &server.name).await;
     let found = found.map_err(|error| host_error(&error).prefix(LOOK_UP_FAILED))?;
-    super::require_kind(found.kind.parse().map_err(Error::invalid)?, server.kind)?;
-    let fingerprint = found.fingerprint.parse::<Fingerprint>().map_err(|_| {
-        Error::invalid(format_args!("Invalid image fingerprint {:?}", found.fingerprint))
-    })?;
+    let kind = found.kind.parse().map_err(|_| Error::invalid("Invalid image type"))?;
+    super::require_kind(kind, server.kind)?;
+    let fingerprint = found.fingerprint.parse::<Fingerprint>();
+    let fingerprint = fingerprint.map_err(|_| Error::invalid("Invalid image fingerprint"))?;
     let found = Image { fingerprint: fingerprint.to_string(), ..found };
     let selector = find::Selector::Fingerprint(found.fingerprint.clone());
     if ctx.db.read(|tx| find::find(tx, project, &selector)).await.is_ok() {
@@ -69,16 +69,17 @@ pub(super) async fn newest(
 }
 
 /// Returns a client of a server, which only accepts the certificate of the request if that has one.
-async fn client(ctx: &Context, server: &Server) -> Result<Client> {
+async fn client(ctx: &Context, project: &str, server: &Server) -> Result<Client> {
     let proxies = proxies(ctx).await?;
+    let reach = server.requester.reach(ctx, project, &server.url).await?;
     let client = match server.certificate.as_str() {
-        "" => Client::new(None, proxies),
+        "" => Client::new(None, proxies, reach).await,
         pem => {
             let certificate = CertificateDer::from_pem_slice(pem.as_bytes());
             let certificate = certificate.map_err(|_| Error::invalid("Invalid certificate"))?;
             let fingerprint = tls::fingerprint(&certificate);
             // A client chooses the server. With its certificate, this member could read all images of this cluster.
-            Client::with_tls(tls::pinned_anonymous_client(&fingerprint)?, proxies)
+            Client::with_tls(tls::pinned_anonymous_client(&fingerprint)?, proxies, reach).await
         }
     };
     client.map_err(|error| host_error(&error))

@@ -2,7 +2,7 @@
 
 use super::change::{discard, is_older};
 use super::remote::{Server, newest};
-use super::{architectures, find, home, task};
+use super::{Requester, architectures, find, home, task};
 use base::clock;
 use jiff::Timestamp;
 use lxd_member::access::Caller;
@@ -37,7 +37,8 @@ pub async fn refresh(
     let project = project.to_owned();
     let operations = ctx.operations.clone();
     operations.spawn(task, move |progress| async move {
-        let updated = update(&ctx, &who, &project, &image, Some(&progress)).await;
+        let updated =
+            update(&ctx, &who, Requester::of(&who), &project, &image, Some(&progress)).await;
         let updated = updated.map_err(|error| {
             let name = &image.fingerprint;
             error.prefix(format_args!("Failed to update image \"{name}\" in project \"{project}\""))
@@ -145,7 +146,8 @@ impl Work {
 
     async fn update_all(&self, ctx: &Context) {
         for ProjectImage { project, image } in &self.updatable {
-            if let Err(error) = Box::pin(update(ctx, &Caller::Daemon, project, image, None)).await {
+            let updated = update(ctx, &Caller::Daemon, Requester::Update, project, image, None);
+            if let Err(error) = Box::pin(updated).await {
                 let name = image.fingerprint.as_str();
                 tracing::warn!(image = name, "The image was not updated: {}", error.chain());
             }
@@ -162,6 +164,7 @@ fn hours_before(time: Timestamp, hours: i64) -> Timestamp {
 async fn update(
     ctx: &Context,
     who: &Caller,
+    requester: Requester,
     project: &str,
     image: &Image,
     progress: Option<&Progress>,
@@ -173,6 +176,7 @@ async fn update(
         certificate: source.certificate,
         name: source.alias,
         kind: Some(image.kind),
+        requester,
         ..Server::default()
     };
     // The member that updates an image may have another architecture.

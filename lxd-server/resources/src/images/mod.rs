@@ -15,6 +15,7 @@ mod proxies;
 mod receive;
 mod remote;
 mod replicate;
+mod requester;
 mod secrets;
 mod view;
 
@@ -35,6 +36,7 @@ pub use proxies::proxies;
 pub use receive::receive;
 pub use remote::{Server, from_server};
 pub use replicate::{Copies, keep_copy};
+pub use requester::Requester;
 pub use secrets::{Secret, create_secret};
 pub use view::{get, list, list_all};
 

@@ -2,7 +2,7 @@
 
 use super::fetch::Offer;
 use super::proxies::proxies;
-use super::{architectures, fetch, home, kinds};
+use super::{Requester, architectures, fetch, home, kinds};
 use crate::model::errors::host_error;
 use crate::model::project_limits;
 use crate::model::projects::DEFAULT;
@@ -10,6 +10,7 @@ use base::clock;
 use host::image::download::{Client, Progress};
 use host::image::simplestreams::{self, Catalog};
 use jiff::Timestamp;
+use lxd_member::access::Caller;
 use lxd_member::context::Context;
 use lxd_member::db::new_id;
 use lxd_member::db::tables::images::{self, Image, Source};
@@ -39,11 +40,12 @@ pub struct Server {
     pub secret: String,
     /// The project of the image at an LXD server, or an empty text.
     pub project: String,
+    pub requester: Requester,
 }
 
 impl Server {
     /// Returns the image that the source of a new instance names.
-    pub fn of(source: &InstanceSource, kind: Option<InstanceKind>) -> Self {
+    pub fn of(source: &InstanceSource, kind: Option<InstanceKind>, who: &Caller) -> Self {
         let InstanceSource { alias, fingerprint, .. } = source;
         Self {
             url: source.server.clone(),
@@ -53,6 +55,7 @@ impl Server {
             kind,
             secret: source.secret.clone(),
             project: source.project.clone(),
+            requester: Requester::of(who),
         }
     }
 
@@ -121,7 +124,7 @@ pub(super) async fn newest(
     if server.protocol == "lxd" {
         return super::lxd::newest(ctx, project, server, progress).await;
     }
-    let (client, catalog) = open(ctx, server).await?;
+    let (client, catalog) = open(ctx, project, server).await?;
     let found = catalog.find(&server.name, server.kind.unwrap_or_default(), architectures).cloned();
     drop(catalog);
     let found =
@@ -159,7 +162,11 @@ pub(super) async fn newest(
 }
 
 /// Returns a client of a simplestreams server, and its catalogue.
-pub(super) async fn open(ctx: &Context, server: &Server) -> Result<(Client, Catalog)> {
+pub(super) async fn open(
+    ctx: &Context,
+    project: &str,
+    server: &Server,
+) -> Result<(Client, Catalog)> {
     if server.protocol != "simplestreams" {
         let text = format_args!(
             "Image servers with the protocol \"{}\" are not supported",
@@ -168,7 +175,8 @@ pub(super) async fn open(ctx: &Context, server: &Server) -> Result<(Client, Cata
         return Err(Error::invalid(text));
     }
     let certificate = Some(&*server.certificate).filter(|text| !text.is_empty());
-    let client = Client::new(certificate, proxies(ctx).await?);
+    let reach = server.requester.reach(ctx, project, &server.url).await?;
+    let client = Box::pin(Client::new(certificate, proxies(ctx).await?, reach)).await;
     let client = client.map_err(|error| host_error(&error))?;
     let catalog = simplestreams::catalog(&client, &server.url).await;
     Ok((client, catalog.map_err(|error| host_error(&error).prefix(LOOK_UP_FAILED))?))

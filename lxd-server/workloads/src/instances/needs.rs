@@ -7,7 +7,8 @@ use lxd_member::db::tables::scope::Scope;
 use lxd_member::db::tables::volumes::{self, Kind};
 use lxd_member::error::Result;
 use lxd_resources::images::{self, Selector, Server};
-use lxd_resources::model::{expand, projects};
+use lxd_resources::model::expand;
+use lxd_resources::model::projects::{self, Place};
 use lxd_resources::owned::Needs;
 use shared_api::architecture::Architecture;
 use shared_api::config::project::VOLUMES;
@@ -15,7 +16,8 @@ use shared_api::config::{device, placement};
 use shared_api::instances::{InstanceSource, InstancesPost};
 
 /// Returns the requirements of a request. Invalid parts add none, because the chosen member reports them.
-pub async fn needs(ctx: &Context, project: &str, request: &InstancesPost) -> Needs {
+pub async fn needs(ctx: &Context, place: Place<'_>, request: &InstancesPost) -> Needs {
+    let Place { project, who } = place;
     if !ctx.node.is_clustered() {
         return Needs::default();
     }
@@ -23,7 +25,7 @@ pub async fn needs(ctx: &Context, project: &str, request: &InstancesPost) -> Nee
     needs.starts = request.start;
     if request.source.kind == "image" && !request.source.server.is_empty() {
         let kind = images::requested_kind(&request.kind).unwrap_or_default();
-        let server = Server::of(&request.source, kind);
+        let server = Server::of(&request.source, kind, who);
         let offered = Box::pin(images::offered_architectures(ctx, project, &server)).await;
         needs.architectures = offered.unwrap_or_default();
     }

@@ -111,7 +111,7 @@ impl RequestedOrigin {
         if server.is_empty() {
             return Ok(Self::Image(selector));
         }
-        Ok(Self::Server(Server::of(source, None)))
+        Ok(Self::Server(Server::of(source, None, place.who)))
     }
 
     /// Finds the origin. The files of an image are on this member afterwards.
