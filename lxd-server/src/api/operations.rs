@@ -100,7 +100,9 @@ async fn connect(
     if let Some(permit) = &permit {
         revocation::confirm(&ctx, permit).await?;
     }
+    let operations = ctx.operations.clone();
     let revoked = revocation::revoked(&ctx, permit);
+    let revoked = revoked.map(move |cause| operations.record_revocation(id, &cause)).boxed();
 
     Ok(upgrade.on_upgrade(async move |socket| {
         // Fails if the operation no longer waits for the socket.

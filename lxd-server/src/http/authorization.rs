@@ -48,8 +48,10 @@ pub(super) async fn admit(
         object = projects::at_home(&ctx.db, object).await?;
     }
 
-    let mut actions = [action].into_iter().chain(rule.alternative);
-    let action = actions.find(|action| who.may(*action, &object)).ok_or_else(not_authorized)?;
+    let action = match rule.alternative {
+        Some(other) if !who.may(action, &object) && who.may(other, &object) => other,
+        _ => authorize(who, action, &object).map(|()| action)?,
+    };
     parts.extensions.insert(Permit { who: who.clone(), action, object });
     Ok(())
 }

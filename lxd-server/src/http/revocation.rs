@@ -13,7 +13,7 @@ use tokio_util::task::AbortOnDropHandle;
 use lxd_control::auth;
 use lxd_member::access::{Caller, Permit, authorize, not_authorized};
 use lxd_member::context::Context;
-use lxd_member::error::Result;
+use lxd_member::error::{Error, Result};
 
 /// The longest time between two checks. The expiry of a token changes no table.
 const PERIOD: Duration = Duration::from_secs(5);
@@ -44,12 +44,16 @@ impl Permitted {
     }
 }
 
-/// Waits until a permit is revoked. Without one, the future never ends.
-pub(crate) fn revoked(ctx: &Context, permit: Option<Permit>) -> BoxFuture<'static, ()> {
-    match permit.map(|permit| Permitted::follow(ctx, permit)) {
-        Some(mut holder) => async move { holder.revoked().await }.boxed(),
-        None => pending().boxed(),
-    }
+/// Waits until a permit is revoked, and returns the error for its holder. Without a permit, the future never ends.
+pub(crate) fn revoked(ctx: &Context, permit: Option<Permit>) -> BoxFuture<'static, Error> {
+    let Some(permit) = permit else { return pending().boxed() };
+
+    let mut holder = Permitted::follow(ctx, permit.clone());
+    Box::pin(async move {
+        holder.revoked().await;
+        let decision = authorize(&holder.caller(), permit.action, &permit.object);
+        decision.err().unwrap_or_else(not_authorized)
+    })
 }
 
 /// Checks that the permit of an earlier request is still valid.
@@ -75,7 +79,7 @@ pub(crate) fn limit(ctx: &Context, permit: &Permit, body: Body) -> Body {
     let mut data = body.into_data_stream().take_until(revoked(ctx, Some(permit.clone())));
     Body::from_stream(stream::poll_fn(move |context| {
         let next = data.poll_next_unpin(context);
-        let error = data.take_result().map(|()| Err(axum::Error::new(not_authorized())));
+        let error = data.take_result().map(|error| Err(axum::Error::new(error)));
         next.map(|chunk| error.or(chunk))
     }))
 }
@@ -89,10 +93,14 @@ async fn follow(ctx: Context, permit: Permit, sender: watch::Sender<Caller>) {
     let mut changes = ctx.db.changes();
     loop {
         match changes.follow(auth::reidentify(&ctx, &permit.who).boxed()).await {
-            Ok(Some(who)) if who.may(permit.action, &permit.object) => {
+            Ok(Some(who)) => {
+                let is_valid = who.may(permit.action, &permit.object);
                 sender.send_replace(who);
+                if !is_valid {
+                    return;
+                }
             }
-            Ok(_) => return,
+            Ok(None) => return,
             // A failed read is no revocation.
             Err(_) => {}
         }

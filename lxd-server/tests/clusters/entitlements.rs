@@ -296,3 +296,33 @@ fn the_history_names_the_identity_and_metrics_only_its_projects() -> Outcome {
     rejected(team.get("/1.0/metrics?project=default"), DENIED);
     Ok(())
 }
+
+#[test]
+fn a_rejection_names_the_missing_entitlement_of_a_visible_object() -> Outcome {
+    let [one] = cluster()?;
+    for name in ["web", "foreign"] {
+        one.init(name, json!({}))?;
+    }
+    let user = one.identity("user", &["instance /1.0/instances/web can_view"])?;
+    let error = |method, url| user.call(method, url, json!({})).unwrap_err().text;
+
+    let web = r#"instance "web" in project "default""#;
+    for (method, url, entitlement, object) in [
+        ("POST", "/1.0/instances/web/exec", "can_exec", web),
+        ("PUT", "/1.0/instances/web/state", "can_update_state", web),
+        ("DELETE", WEB, "can_delete", web),
+        ("POST", "/1.0/instances", "can_create_instances", r#"project "default""#),
+        ("POST", "/1.0/projects", "can_create_projects", "the server"),
+        ("POST", "/1.0/backup-targets", "admin", "the server"),
+    ] {
+        let expected = format!("{DENIED}: missing entitlement \"{entitlement}\" on {object}");
+        assert_eq!(error(method, url), expected);
+    }
+
+    for url in
+        ["/1.0/instances/foreign/exec", "/1.0/instances/missing/exec", "/1.0/instances?project=a"]
+    {
+        assert_eq!(error("POST", url), DENIED, "{url}");
+    }
+    Ok(())
+}

@@ -136,7 +136,8 @@ fn a_restricted_client_sees_only_its_project() -> Result<()> {
         ] {
             let words: Vec<_> = words.split(' ').collect();
             let (code, shown, error) = run(user, client, &words, "")?;
-            ensure!(code == 1 && error.ends_with("Error: not authorized\n"), "{words:?} {error}");
+            ensure!(code == 1 && error.contains("Error: not authorized"), "{words:?} {error}");
+            ensure!(!error.contains("theirs"), "{words:?} {error}");
             ensure!(shown.is_empty(), "{words:?}: {shown}");
         }
     }

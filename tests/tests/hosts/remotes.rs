@@ -133,7 +133,12 @@ fn a_client_token_adds_a_restricted_client() -> Result<()> {
         must(user, client, &["profile", "create", "c:own"])?;
         must(user, client, &["profile", "delete", "c:own"])?;
         let rejected = run(user, client, &["storage", "create", "c:s", "dir"], "")?;
-        ensure!(rejected.2.ends_with("Error: not authorized\n"), "{}", rejected.2);
+        let missing = "missing entitlement \"can_create_storage_pools\" on the server";
+        ensure!(
+            rejected.2.ends_with(&format!("Error: not authorized: {missing}\n")),
+            "{}",
+            rejected.2
+        );
         let list = must(server, creator, &["config", "trust", "list-tokens", "-f", "csv"])?;
         ensure!(list.is_empty(), "{list}");
         let entry = must(user, client, &["config", "trust", "list", "c:", "-f", "csv"])?;

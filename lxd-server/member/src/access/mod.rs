@@ -29,9 +29,19 @@ pub enum Entity<'a> {
 /// Checks that a caller may take an action on an entity.
 ///
 /// # Errors
-/// Forbidden, with a text that does not reveal whether the entity exists.
+/// Forbidden, with a text that does not reveal whether the entity exists. It names the missing entitlement if the caller
+/// may view the entity.
 pub fn authorize<'a>(who: &Caller, action: Action, entity: impl Into<Entity<'a>>) -> Result<()> {
-    if who.may(action, entity) { Ok(()) } else { Err(not_authorized()) }
+    let entity = entity.into();
+    if who.may(action, entity) {
+        return Ok(());
+    }
+
+    let mut error = not_authorized();
+    if let Some(grant) = who.missing(action, &entity.object()) {
+        error.message = format!("{error}: missing {grant}");
+    }
+    Err(error)
 }
 
 /// Checks that a caller may move an instance or volume to a project. Leaving its own amounts to a copy and a deletion.
@@ -94,6 +104,16 @@ impl Caller {
     /// Returns the id under which the usage of a trusted client is limited, unless it is an administrator.
     pub fn restricted_id(&self) -> Option<&str> {
         self.principal().filter(|_| !self.is_admin()).map(|own| own.id.as_str())
+    }
+
+    /// Returns the permission that would allow a rejected action, if the caller may learn about its object.
+    fn missing(&self, action: Action, object: &Object) -> Option<Grant> {
+        // No permission helps a read-only session.
+        self.principal().filter(|own| !own.is_read_only)?;
+
+        let grant = Grant::narrowest(action, object)?;
+        let subject = if object.name.is_empty() { &grant.object } else { object };
+        self.may(Action::View, subject).then_some(grant)
     }
 }
 

@@ -1,5 +1,6 @@
 //! The rights that follow from the permissions of a client.
 
+use std::fmt;
 use std::sync::Arc;
 
 use shared_api::auth::{Action, Entitlement, EntityType, Object, Permission, Right};
@@ -26,6 +27,23 @@ impl Grant {
         }
     }
 
+    /// Returns the smallest permission that allows an action: on the object, or else on its project or the server.
+    pub(super) fn narrowest(action: Action, object: &Object) -> Option<Self> {
+        let named = (!object.name.is_empty()).then(|| object.clone());
+        let project = Object::global(EntityType::Project, &object.project);
+        let project = object.kind.is_in_project().then_some(project);
+
+        named.into_iter().chain(project).chain([Object::server()]).find_map(|place| {
+            let all = Entitlement::of(place.kind);
+            let all = all.map(|entitlement| Self { object: place.clone(), entitlement });
+            all.filter(|grant| grant.allows(action, object)).min_by_key(
+                |Self { entitlement, .. }| {
+                    (entitlement.name == Entitlement::ADMIN, entitlement.rights.len())
+                },
+            )
+        })
+    }
+
     fn built_in(object: Object, name: &str) -> Self {
         let entitlement = Entitlement::find(object.kind, name).expect("the table has it");
         Self { object, entitlement }
@@ -46,6 +64,18 @@ impl Grant {
         !is_reserved
             && self.object.contains(object)
             && self.entitlement.allows(Right { kind: object.kind, action })
+    }
+}
+
+impl fmt::Display for Grant {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Object { kind, project, name, .. } = &self.object;
+        write!(formatter, "entitlement \"{}\" on ", self.entitlement.name)?;
+        match kind {
+            EntityType::Server => write!(formatter, "the server"),
+            _ if project.is_empty() => write!(formatter, "{kind} \"{name}\""),
+            _ => write!(formatter, "{kind} \"{name}\" in project \"{project}\""),
+        }
     }
 }
 

@@ -8,7 +8,7 @@ mod work;
 
 use std::collections::{BTreeMap, HashMap};
 use std::convert::Infallible;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use futures::future::{BoxFuture, join};
@@ -66,6 +66,8 @@ struct Entry {
     listed: bool,
     /// The decision for the request that has started it.
     permit: Option<Arc<Permit>>,
+    /// The reason why that decision no longer holds.
+    revocation: Arc<OnceLock<String>>,
 }
 
 /// The work of an operation without its type, so that the task around it is compiled only once.
@@ -174,6 +176,13 @@ impl Operations {
         self.entries().get(&id)?.permit.as_deref().cloned()
     }
 
+    /// Records why the sockets of an operation are closed, for [`Progress::check_revoked`].
+    pub fn record_revocation(&self, id: Uuid, cause: &Error) {
+        if let Some(entry) = self.entries().get(&id) {
+            entry.revocation.get_or_init(|| cause.message.clone());
+        }
+    }
+
     /// Returns the operations of a project and those without a project, or all, oldest first.
     pub fn list(&self, project: Option<&str>) -> Vec<Operation> {
         let shown = |entry: &&Entry| match (project, &entry.project) {
@@ -267,6 +276,7 @@ impl Operations {
             sockets,
             listed: true,
             permit: permit.map(Arc::new),
+            revocation: Arc::default(),
         };
         {
             let mut entries = self.entries();

@@ -86,6 +86,14 @@ impl Progress {
         if self.entry.cancel.is_cancelled() { Err(cancelled()) } else { Ok(()) }
     }
 
+    /// Returns an error if the sockets of the operation were closed because its client has lost a permission.
+    pub fn check_revoked(&self) -> Result<()> {
+        match self.entry.revocation.get() {
+            Some(cause) => Err(Error::forbidden(cause).prefix("The access was revoked")),
+            None => Ok(()),
+        }
+    }
+
     /// Waits for something that changes nothing, such as a lock, unless a client cancels the operation.
     pub async fn unless_cancelled<T>(&self, wait: impl Future<Output = T>) -> Result<T> {
         self.entry.cancel.run_until_cancelled(wait).await.ok_or_else(cancelled)

@@ -61,7 +61,7 @@ async fn sftp(
         if let Ok(connection) = connection.await {
             tokio::select! {
                 _ = session.serve(TokioIo::new(connection)) => {}
-                () = revoked => {}
+                _ = revoked => {}
             }
         }
     }));

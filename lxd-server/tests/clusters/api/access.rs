@@ -53,7 +53,7 @@ async fn every_endpoint_admits_only_the_callers_in_the_table() {
             let row = TABLE.iter().find(|row| (row.0, row.1) == (method, path));
             for (index, (name, peer)) in callers.iter().enumerate() {
                 let response = send(&server, peer, method, &fill_in(path)).await;
-                let is_rejected = response.error() == (403, "not authorized".to_owned());
+                let is_rejected = response.is_denied();
                 let what =
                     format!("{method} {path} by {name}: {} {}", response.status, response.text);
                 match row {
@@ -240,9 +240,9 @@ async fn differences(
             // A viewer may learn that an identity is missing. The request fails if this one still exists.
             server.send_line(r#"POST /1.0/auth/identities/bearer {"name":"nope"}"#).await;
         }
-        let error = send(server, &remote(Some(&key_pair)), method, &fill_in(path)).await.error();
-        if admits(certificates, roles) == (error == (403, "not authorized".to_owned())) {
-            wrong.push(format!("{method} {path} by {name}: {error:?}"));
+        let response = send(server, &remote(Some(&key_pair)), method, &fill_in(path)).await;
+        if admits(certificates, roles) == response.is_denied() {
+            wrong.push(format!("{method} {path} by {name}: {:?}", response.error()));
         }
     }
     wrong

@@ -68,6 +68,12 @@ impl TestResponse {
     fn error(&self) -> (u16, String) {
         (self.status, self.body()["error"].as_str().unwrap_or_default().to_owned())
     }
+
+    /// Returns whether the caller lacks a permission, which the error may name.
+    fn is_denied(&self) -> bool {
+        let (status, text) = self.error();
+        status == 403 && text.starts_with("not authorized")
+    }
 }
 
 async fn server() -> Server {
@@ -331,7 +337,7 @@ async fn certificates_can_be_changed_and_deleted() {
     for (method, url) in [(Method::PATCH, "/1.0"), (Method::GET, "/1.0/operations?project=secret")]
     {
         let forbidden = server.send(&client, method, url, "{}").await;
-        assert_eq!(forbidden.error(), (403, "not authorized".to_owned()), "{url}");
+        assert!(forbidden.is_denied(), "{url}: {}", forbidden.text);
     }
     assert_eq!(server.get(&client, "/1.0/operations").await.status, 200);
     assert_eq!(send(Method::DELETE, &url, Value::Null).await.status, 200);

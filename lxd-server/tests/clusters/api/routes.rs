@@ -77,7 +77,7 @@ async fn callers_without_the_permission_do_not_learn_whether_an_owner_exists() {
         (&restricted, Method::GET, volume),
     ] {
         let rejected = server.send(peer, method.clone(), url, "{}").await;
-        assert_eq!(rejected.error(), (403, "not authorized".to_owned()), "{url}");
+        assert!(rejected.is_denied(), "{url}: {}", rejected.text);
         let missing = server.send(&full, method, url, "{}").await;
         assert_eq!(missing.error(), (404, "Cluster member not found".to_owned()), "{url}");
     }

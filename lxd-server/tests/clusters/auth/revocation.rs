@@ -28,7 +28,8 @@ fn the_download_of_an_image_ends_with_the_right_to_read_it() -> Outcome {
             }
         }
     });
-    assert_eq!(error.to_string(), DENIED);
+    let missing = format!("missing entitlement \"can_edit\" on image \"{fingerprint}\"");
+    assert_eq!(error.to_string(), format!("{DENIED}: {missing} in project \"default\""));
     Ok(())
 }
 

@@ -54,7 +54,7 @@ fn tenants_only_read_the_objects_of_the_default_project() -> Outcome {
     one.post(ACLS, acl("web", ""))?;
     let tenant = one.tenant("shares")?;
     assert_eq!(tenant.get(ACLS)?, json!([WEB]));
-    fails(tenant.get(&format!("{WEB}/log")), 403, "not authorized");
+    rejected(tenant.get(&format!("{WEB}/log")), "not authorized");
     for (method, url) in [
         ("POST", ACLS),
         ("PUT", WEB),
@@ -66,7 +66,7 @@ fn tenants_only_read_the_objects_of_the_default_project() -> Outcome {
         ("POST", "/1.0/networks/blue/peers"),
         ("DELETE", "/1.0/networks/blue/peers/a"),
     ] {
-        fails(tenant.call(method, url, json!({})), 403, "not authorized");
+        rejected(tenant.call(method, url, json!({})), "not authorized");
     }
     Ok(())
 }

@@ -36,7 +36,7 @@ pub async fn open_console(
     let task = task("Showing console", project, name);
     let operations = ctx.operations.clone();
     let project = project.to_owned();
-    operations.spawn_with_sockets(task, 2, metadata, move |_, sockets| async move {
+    operations.spawn_with_sockets(task, 2, metadata, move |progress, sockets| async move {
         let sockets = sockets.connected().await?;
         require_here(&ctx, id, &project).await?;
         let opened = async { ctx.runtime.access(id)?.open_console(size).await };
@@ -54,7 +54,7 @@ pub async fn open_console(
             () = obey(control, console.remote) => {}
             () = console.stop.cancelled() => {}
         }
-        Ok(())
+        progress.check_revoked()
     })
 }
 

@@ -76,7 +76,7 @@ pub async fn exec(
         // pylxd does not use the control socket.
         let (sockets, control) = sockets.connected_without_last().await?;
         let exit = run(&access, &program, sockets, control, size).await?;
-        finish(&progress, exit)
+        finish(&progress, exit).and(progress.check_revoked())
     })
 }
 

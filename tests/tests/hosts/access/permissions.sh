@@ -40,7 +40,14 @@ LXD_AUTH_BEARER_TOKEN=$foreign prints c2 lxc list viewer: 2>notice
 grep 'is ignored' notice
 rejected 'not sent' lxc remote add other 10.0.0.1 --auth-type bearer <<<"$foreign"
 
-# Revocations end running commands.
+# Revocations end running commands, with their reason.
+lxc auth group permission add viewers instance c1 can_exec
+{ lxc exec viewer:c1 -- sh -c 'echo started; sleep 1000' || echo ended; } &>viewer.log &
+eventually grep -qx started viewer.log
+lxc auth group permission remove viewers instance c1 can_exec
+eventually grep -qx ended viewer.log
+grep 'access was revoked: not authorized: missing entitlement "can_exec" on instance "c1"' viewer.log
+
 { lxc exec user:c1 -- sh -c 'echo started; sleep 1000' || echo ended; } &>exec.log &
 { lxc monitor viewer: || echo ended; } &>monitor.log &
 is_monitoring() { lxc config set c2 user.time=$SECONDS && grep -q instance-updated monitor.log; }
