@@ -46,6 +46,7 @@ mod mirrors;
 mod moves;
 mod moves_between_projects;
 mod moves_with_volumes;
+mod name_clashes;
 mod network_rows;
 mod network_traffic;
 mod notifications;

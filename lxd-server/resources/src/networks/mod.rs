@@ -17,6 +17,7 @@ mod listeners;
 pub mod load_balancers;
 mod lookups;
 pub mod member_keys;
+pub mod name_clashes;
 pub mod ovn;
 pub mod peers;
 pub mod probe;

@@ -19,6 +19,7 @@ use lxd_member::db::Tx;
 use lxd_member::db::tables::instances::{self as table, State};
 use lxd_member::db::tables::{profiles as profile_table, projects as project_table, snapshots};
 use lxd_member::error::{Error, ErrorContext, Result};
+use lxd_member::operations::Notes;
 use lxd_member::volume_names::instance_volume;
 use lxd_resources::images::{self, Selector};
 use lxd_resources::model::expand;
@@ -29,6 +30,7 @@ use lxd_resources::model::policy::Policy;
 use lxd_resources::model::project_limits;
 use lxd_resources::model::projects::{self, Place};
 use lxd_resources::model::root_disk;
+use lxd_resources::networks::name_clashes;
 use lxd_resources::pools::{self, mounted_pool, no_pool};
 use shared_api::architecture::Architecture;
 use shared_api::config::restrictions::{Former, Subject};
@@ -95,6 +97,8 @@ pub async fn create(
         build(&ctx, &draft, &origin).await?;
 
         substitutes::report(&progress, &draft.name, &found);
+        name_clashes::report(&ctx, &draft.who, &Notes::new(&progress), &draft.project, &draft.name)
+            .await;
         let source = instance_url(&draft.project, &draft.name);
         ctx.events.lifecycle_in(&draft.project, "instance-created", source, &draft.who, None);
         if draft.request.start {

@@ -10,10 +10,12 @@ use host::image::Disk;
 use lxd_member::context::Context;
 use lxd_member::db::tables::instances;
 use lxd_member::error::{Error, Result};
+use lxd_member::operations::Notes;
 use lxd_resources::model::allowances::Bound;
 use lxd_resources::model::errors::host_error;
 use lxd_resources::model::names::instance_url;
 use lxd_resources::model::projects::Place;
+use lxd_resources::networks::name_clashes;
 use shared_api::config::{Map, device};
 use shared_api::exports::Overrides;
 use shared_api::instances::{InstanceKind, InstancePut, InstanceSource, InstancesPost};
@@ -44,10 +46,12 @@ pub async fn import_disk(
     let mut task = task("Creating instance", &draft.project, &draft.name);
     task.may_cancel = true;
     let own = ctx.clone();
-    ctx.operations.spawn(task, move |_| async move {
+    ctx.operations.spawn(task, move |progress| async move {
         let disk = Box::pin(Disk::open(&stored.path)).await.map_err(|error| host_error(&error))?;
         build(&own, &draft, &Origin::Disk(disk)).await?;
         drop(stored);
+        name_clashes::report(&own, &draft.who, &Notes::new(&progress), &draft.project, &draft.name)
+            .await;
 
         let source = instance_url(&draft.project, &draft.name);
         own.events.lifecycle_in(&draft.project, "instance-created", source, &draft.who, None);

@@ -15,11 +15,13 @@ use lxd_member::context::Context;
 use lxd_member::db::tables::instances::{self, Instance};
 use lxd_member::db::tables::snapshots as table;
 use lxd_member::error::{Error, Result};
+use lxd_member::operations::Notes;
 use lxd_resources::model::expand;
 use lxd_resources::model::names::instance_url;
 use lxd_resources::model::project_limits;
 use lxd_resources::model::projects::Place;
 use lxd_resources::model::root_disk::RootDisk;
+use lxd_resources::networks::name_clashes;
 use shared_api::config::instance::APPLY_TEMPLATE;
 use shared_api::config::interface_names;
 use shared_api::exports::Overrides;
@@ -171,6 +173,14 @@ async fn receive(ctx: &Context, link: &Link, draft: &mut Draft) -> Result<()> {
     let origin = Origin::Backup(Box::new(Restored { data, snapshots, template_event, disk_bytes }));
     Box::pin(build(ctx, draft, &origin)).await?;
     substitutes::report(link.progress(), &draft.name, &found);
+    name_clashes::report(
+        ctx,
+        &draft.who,
+        &Notes::new(link.progress()),
+        &draft.project,
+        &draft.name,
+    )
+    .await;
 
     let url = instance_url(&draft.project, &draft.name);
     ctx.events.lifecycle_in(&draft.project, "instance-created", url, &draft.who, None);

@@ -12,6 +12,7 @@ use lxd_member::db::tables::instances;
 use lxd_member::error::{Error, ErrorContext, Kind, Result};
 use lxd_member::events::old_name;
 use lxd_member::jobs::{Finish, Outcome};
+use lxd_member::operations::Notes;
 use lxd_member::volume_names::instance_volume;
 use lxd_resources::model::errors::host_error;
 use lxd_resources::model::expand;
@@ -19,6 +20,7 @@ use lxd_resources::model::locks::{data_lock, name_lock};
 use lxd_resources::model::names::instance_url;
 use lxd_resources::model::project_limits;
 use lxd_resources::model::projects::Place;
+use lxd_resources::networks::name_clashes;
 use lxd_resources::pools::{mounted_pool, no_pool, volume_path};
 use serde::{Deserialize, Serialize};
 use shared_api::name::InstanceName;
@@ -37,7 +39,7 @@ pub async fn rename(ctx: &Context, place: Place<'_>, old: &str, new: &str) -> Re
     let who = place.who.clone();
     let operations = ctx.operations.clone();
     let ctx = ctx.clone();
-    operations.spawn(task, move |_| async move {
+    operations.spawn(task, move |progress| async move {
         let id = found.id;
         let project = &found.project;
         let names =
@@ -58,6 +60,8 @@ pub async fn rename(ctx: &Context, place: Place<'_>, old: &str, new: &str) -> Re
             job.must_finish(RenameInstance { id, old: present.row.name, new }).await
         });
         renamed.await?;
+        name_clashes::report(&ctx, &who, &Notes::new(&progress), project, new.as_str()).await;
+
         let context = old_name(&found.name);
         let source = instance_url(project, new.as_str());
         ctx.events.lifecycle_in(project, "instance-renamed", source, &who, Some(context));

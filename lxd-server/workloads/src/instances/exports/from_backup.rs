@@ -37,6 +37,7 @@ use lxd_resources::model::policy::Policy;
 use lxd_resources::model::project_limits;
 use lxd_resources::model::projects::Place;
 use lxd_resources::model::root_disk::{self, RootDisk};
+use lxd_resources::networks::name_clashes;
 use lxd_resources::pools;
 use serde::{Deserialize, Serialize};
 use shared_api::config::instance::{APPLY_TEMPLATE, PARTLY_RESTORED, remove_state_keys};
@@ -62,9 +63,12 @@ pub async fn create(
 
     let disk_bytes = disk::limit_of(ctx, &draft).await?;
     files.saved.disk_bytes = disk_bytes;
+    let notes = files.notes.clone();
     let data = Foreign::Download(Box::new(files));
     let restored = Restored { data, snapshots: Vec::new(), template_event, disk_bytes };
     Box::pin(build(ctx, &draft, &Origin::Backup(Box::new(restored)))).await?;
+    name_clashes::report(ctx, place.who, &notes, &draft.project, &draft.name).await;
+
     let source = instance_url(&draft.project, &draft.name);
     ctx.events.lifecycle_in(&draft.project, "instance-created", source, place.who, None);
     Ok(())
