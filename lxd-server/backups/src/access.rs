@@ -104,10 +104,12 @@ impl Access {
         })
     }
 
-    /// Converts an error of the repository. Only a lock makes it [`Kind::Busy`].
+    /// Converts an error of the repository. Only a lock makes it [`Kind::Busy`], and only an append-only server
+    /// [`Kind::Forbidden`].
     pub(super) fn error(&self, error: &restic::Error) -> Error {
         let kind = match error {
             restic::Error::Locked(..) => Kind::Busy,
+            restic::Error::AppendOnly => Kind::Forbidden,
             restic::Error::NoSuchFile => Kind::NotFound,
             _ => Kind::Invalid,
         };

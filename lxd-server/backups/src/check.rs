@@ -135,7 +135,7 @@ async fn read(
     locks::retry(ctx, access, progress, check).await
 }
 
-/// Adds the backups that need damaged data, and deletes such first passes, which no client can do.
+/// Adds the backups that need damaged data, and deletes such first passes if possible, which no client can do.
 async fn add_affected(
     ctx: &Context,
     access: &Access,
@@ -157,7 +157,15 @@ async fn add_affected(
             _ => drop(damage.backups.insert(id, "an unknown object".to_owned())),
         }
     }
-    access.repository.forget(&first_passes).await.map_err(failed)
+
+    match access.repository.forget(&first_passes).await {
+        Err(restic::Error::AppendOnly) => {
+            let unfinished = |id| (id, "an unfinished backup".to_owned());
+            damage.backups.extend(first_passes.into_iter().map(unfinished));
+            Ok(())
+        }
+        forgotten => forgotten.map_err(failed),
+    }
 }
 
 /// Records that a backup and its object are affected by the damage.

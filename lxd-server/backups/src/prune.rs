@@ -17,7 +17,7 @@ use lxd_member::context::Context;
 use lxd_member::db::Tx;
 use lxd_member::db::tables::backup_records::{self, Duty, Key};
 use lxd_member::db::tables::{backup_heirs, backup_targets, instances, volumes};
-use lxd_member::error::{Error, Result};
+use lxd_member::error::{Error, Kind, Result};
 use lxd_member::operations::Progress;
 use lxd_resources::model::member::cluster_id;
 use shared_api::backups::Backup;
@@ -54,8 +54,25 @@ pub async fn delete(ctx: &Context, who: &Caller, target: &str, id: &str) -> Resu
     })
 }
 
-/// Deletes the backups of this cluster that the keep rules no longer cover, and frees their space.
+/// Applies the keep rules. The schedule has no work in an append-only repository, which only its server can prune.
 pub(super) async fn run(
+    ctx: &Context,
+    who: &Caller,
+    access: &Access,
+    occasion: Occasion,
+    progress: &Progress,
+) -> Result<()> {
+    match Box::pin(apply_rules(ctx, who, access, occasion, progress)).await {
+        Err(error) if error.kind == Kind::Forbidden && occasion.is_scheduled() => {
+            tracing::info!("Nothing was pruned: {error}");
+            Ok(())
+        }
+        done => done,
+    }
+}
+
+/// Deletes the backups of this cluster that the keep rules no longer cover, and frees their space.
+async fn apply_rules(
     ctx: &Context,
     who: &Caller,
     access: &Access,

@@ -24,6 +24,9 @@ pub enum Error {
     /// A process with this host name holds a lock that conflicts with the action.
     #[error("The repository is locked by \"{0}\"")]
     Locked(String),
+    /// A REST server has rejected a deletion.
+    #[error("The repository is append-only; delete backups with restic on its server")]
+    AppendOnly,
     #[error("The backup does not exist in the repository")]
     NoSuchSnapshot,
     #[error("The file does not exist in the backup")]

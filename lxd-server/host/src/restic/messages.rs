@@ -177,6 +177,11 @@ impl<'a> Messages<'a> {
         } else if line.starts_with("could not load snapshots") {
             // Release 0.14 continues with an empty list.
             return Err(self.error(line));
+        } else if is_rejected_deletion(line) {
+            return Err(Error::AppendOnly);
+        } else if line.starts_with("unable to remove snapshot/") {
+            // Release 0.18 ends with status 0.
+            return Err(self.error(line));
         } else if let Some((request, rest)) = line.split_once(" returned error, retrying after ") {
             return self.add_retry(request, rest.split_once(": ").map_or(rest, |(_, cause)| cause));
         } else if !line.starts_with("Ignoring ") {
@@ -287,6 +292,13 @@ fn recognise(line: &str) -> Option<Error> {
     })
 }
 
+/// Returns whether a line has the answer of an append-only REST server, which only lets clients delete locks.
+fn is_rejected_deletion(line: &str) -> bool {
+    line.starts_with("Remove(<")
+        && !line.starts_with("Remove(<lock/")
+        && line.contains("403 Forbidden")
+}
+
 pub(super) fn is_not_found(text: &str) -> bool {
     NOT_FOUND.iter().any(|end| text.contains(end))
 }
@@ -368,6 +380,21 @@ mod tests {
         assert_eq!(unreadable(r#"{"message":"read a: bad"}"#), ["Failed to back up \"/a\": bad"]);
         assert_eq!(unreadable("{}").len(), 1);
         assert!(unreadable(r#"{"Op":"lstat","Err":2}"#).is_empty());
+    }
+
+    #[test]
+    fn a_rejected_deletion_is_an_error_in_all_releases() {
+        let of_0_14 = "Remove(<snapshot/f66f8e01ab>) returned error, retrying after 552.330144ms: \
+            blob not removed, server response: 403 Forbidden (403)";
+        let of_0_18 =
+            "Remove(<snapshot/f66f8e01ab>) failed: unexpected HTTP response (403): 403 Forbidden";
+        for line in [of_0_14, of_0_18] {
+            assert_eq!(conclude(line, 0), Err(Error::AppendOnly));
+            assert_ne!(conclude(&line.replace("snapshot", "lock"), 1), Err(Error::AppendOnly));
+        }
+
+        let other = conclude("unable to remove snapshot/f66f8e01ab from the repository", 0);
+        assert!(matches!(other, Err(Error::Failed(_))), "{other:?}");
     }
 
     #[tokio::test(start_paused = true)]

@@ -113,14 +113,14 @@ impl Repository {
     pub async fn forget(&self, ids: &[String]) -> Result<(), Error> {
         ids.iter().try_for_each(|id| check_id(id))?;
         for ids in ids.chunks(IDS_MAX) {
-            Run::writing(self, ["forget"]).args(ids).finish().await?;
+            self.delete(Run::writing(self, ["forget"]).args(ids)).await?;
         }
         Ok(())
     }
 
     /// Deletes the data that no snapshot needs.
     pub async fn prune(&self) -> Result<(), Error> {
-        Run::writing(self, ["prune"]).patience(PRUNE_PATIENCE).finish().await
+        self.delete(Run::writing(self, ["prune"]).patience(PRUNE_PATIENCE)).await
     }
 
     /// Returns the host names in the present locks, each once.
@@ -145,6 +145,16 @@ impl Repository {
         // restic removes the locks with its host name if it cannot send SIGHUP to their processes.
         let holder = Self { hostname: hostname.to_owned(), ..self.clone() };
         Run::writing(&holder, ["unlock"]).without_other_processes().finish().await
+    }
+
+    /// Runs a command that deletes files. If the server rejects that, the lock of the killed process is removed, because it
+    /// would block the prunes on the server.
+    async fn delete(&self, command: Run<'_>) -> Result<(), Error> {
+        let deleted = Box::pin(command.finish()).await;
+        if deleted == Err(Error::AppendOnly) {
+            Box::pin(self.unlock(&self.hostname)).await?;
+        }
+        deleted
     }
 
     /// Returns the ids of the present locks.
