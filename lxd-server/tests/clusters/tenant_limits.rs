@@ -86,6 +86,19 @@ fn uploads_are_limited_while_they_arrive() -> Outcome {
 }
 
 #[test]
+fn other_bodies_are_only_buffered_up_to_their_limit() -> Outcome {
+    let [one] = cluster()?;
+    let tenant = shop(&one)?;
+    for url in ["/1.0/profiles", "/1.0/instances", "/1.0/images"] {
+        rejected(upload(&tenant, url, "application/json", unfinished("")), "length limit exceeded");
+    }
+
+    let form = "multipart/form-data; boundary=b";
+    rejected(upload(&tenant, "/1.0/images", form, unfinished("")), "Invalid multipart image");
+    Ok(())
+}
+
+#[test]
 fn downloads_are_limited_while_they_arrive() -> Outcome {
     let [one] = cluster()?;
     shop(&one)?;

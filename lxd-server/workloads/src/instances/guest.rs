@@ -198,3 +198,20 @@ fn with_addresses(instance: Expanded) -> Devices {
 fn not_authorized() -> Error {
     Error::forbidden("not authorized")
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_connections_of_one_instance_are_limited() {
+        let guests = Guests::default();
+        let (socket, _peer) = std::os::unix::net::UnixStream::pair().unwrap();
+
+        let mut open = Vec::from_iter((0..1000).map_while(|_| guests.identify(&socket)));
+        assert_eq!(open.len(), limits::GUEST_CONNECTIONS_PER_INSTANCE);
+
+        open.pop();
+        assert!(guests.identify(&socket).is_some());
+    }
+}
