@@ -56,7 +56,7 @@ pub struct History {
     pub missing: Vec<String>,
 }
 
-/// A recorded [`Lifecycle`] event without its context, which can contain secrets.
+/// An entry of the history. Unlike a [`Lifecycle`] event, it has no context, which can contain secrets.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 #[cfg_attr(test, derive(ts_rs::TS))]
@@ -67,6 +67,12 @@ pub struct Change {
     pub action: String,
     pub source: String,
     pub requestor: Requestor,
+    /// The names that the action and the source lack, such as that of an identity.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub detail: String,
+    /// The reason for a failure.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub error: String,
 }
 
 /// The sender of the request that caused an event.

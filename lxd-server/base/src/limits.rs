@@ -210,6 +210,8 @@ pub const FILES_IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 pub const AGENT_ANSWER_BYTES_MAX: u32 = 4 << 20;
 /// Size in bytes at which a member deletes the older half of its history.
 pub const HISTORY_BYTES_MAX: usize = 4 << 20;
+/// Length in bytes after which the URL, the detail and the error of an entry in the history are cut.
+pub const HISTORY_TEXT_BYTES_MAX: usize = 1000;
 /// Number of changes that may wait to be written to the history. Further ones are not recorded.
 pub const HISTORY_BACKLOG: usize = 10_000;
 /// Rounds with a base that a member sends at the same time.

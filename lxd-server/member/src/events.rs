@@ -13,7 +13,7 @@ use tracing::field::{Field, Visit};
 use tracing_subscriber::layer;
 
 use crate::access::Caller;
-use crate::history::{self, History};
+use crate::history::{self, Entry, History};
 use base::{clock, limits};
 
 /// The events of this server, and those relayed from other members. Clones share the stream.
@@ -83,7 +83,7 @@ impl Events {
         self.0.location.read().node
     }
 
-    /// Returns the lifecycle events that this server has recorded as a member of a cluster.
+    /// Returns the changes that this server has recorded as a member of a cluster.
     pub fn history(&self) -> &History {
         &self.0.history
     }
@@ -101,7 +101,8 @@ impl Events {
         Subscription { receiver: self.0.sender.subscribe(), filter, includes_relayed: false }
     }
 
-    /// Publishes that `caller` did `action` (such as `network-created`) to the object at `source`, its URL.
+    /// Publishes that `caller` did `action` (such as `network-created`) to the object at `source`, its URL, and
+    /// records it in the history.
     pub fn lifecycle(
         &self,
         action: &str,
@@ -121,26 +122,53 @@ impl Events {
         caller: &Caller,
         context: Option<Map<String, Value>>,
     ) {
-        let action = action.to_owned();
         let source = source.into();
-        let location = self.location();
-        if location != "none" && history::is_recorded(&action) {
-            let action = action.clone();
-            let source = source.clone();
-            let requestor = caller.requestor();
-            self.0.history.add(Change {
-                timestamp: clock::now(),
-                location,
-                action,
-                source,
-                requestor,
-            });
+        if history::is_recorded(action) {
+            let detail = context.as_ref().map(history::names_in).unwrap_or_default();
+            self.record(Entry::new(action, &source, caller).detail(detail));
         }
+        self.lifecycle_only(project, action, source, caller, context);
+    }
+
+    /// Like [`Self::lifecycle_in`], for an event without a context whose entry in the history has a detail.
+    pub fn lifecycle_with(
+        &self,
+        project: &str,
+        action: &str,
+        source: impl Into<String>,
+        caller: &Caller,
+        detail: String,
+    ) {
+        let source = source.into();
+        self.record(Entry::new(action, &source, caller).detail(detail));
+        self.lifecycle_only(project, action, source, caller, None);
+    }
+
+    /// Publishes a lifecycle event whose action in LXD is misleading. The use case [records](Self::record) the true one.
+    pub fn lifecycle_only(
+        &self,
+        project: &str,
+        action: &str,
+        source: impl Into<String>,
+        caller: &Caller,
+        context: Option<Map<String, Value>>,
+    ) {
         if self.0.sender.receiver_count() == 0 {
             return;
         }
-        let event = Lifecycle { action, source, context, requestor: Some(caller.requestor()) };
+
+        let requestor = Some(caller.requestor());
+        let event =
+            Lifecycle { action: action.to_owned(), source: source.into(), context, requestor };
         self.publish(Kind::Lifecycle, event, project.to_owned());
+    }
+
+    /// Adds an entry to the history, without an event.
+    pub fn record(&self, entry: Entry) {
+        let change = Change { timestamp: clock::now(), location: self.location(), ..entry.0 };
+        if change.location != "none" {
+            self.0.history.add(change);
+        }
     }
 
     /// Publishes the state of an operation. Without a project, it goes to every listener.

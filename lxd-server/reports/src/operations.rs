@@ -9,6 +9,7 @@ use lxd_member::access::{Action, Caller, Entity, authorize};
 use lxd_member::context::Context;
 use lxd_member::db::tables;
 use lxd_member::error::{Error, Kind, Result};
+use lxd_member::history::Entry;
 use lxd_member::peers::{Method, lookup};
 use lxd_resources::model::projects;
 use lxd_resources::model::tokens::publish_end;
@@ -92,7 +93,7 @@ pub async fn cancel(ctx: &Context, id: Uuid, caller: &Caller) -> Result<()> {
     if let Some(ended) = ctx.db.finished_result() {
         return ended;
     }
-    match find(ctx, id, caller).await? {
+    let entry = match find(ctx, id, caller).await? {
         Found::Task(operation) => {
             match ctx.operations.permit(id).filter(|_| caller.has_started(&operation)) {
                 Some(permit) if !permit.action.is_reading() => {
@@ -107,10 +108,26 @@ pub async fn cancel(ctx: &Context, id: Uuid, caller: &Caller) -> Result<()> {
                     )?;
                 }
             }
-            ctx.operations.cancel(id).await
+            ctx.operations.cancel(id).await?;
+            ended("operation-cancelled", &operation, caller)
         }
-        Found::Token(token) => revoke(ctx, token).await,
-    }
+        Found::Token(token) => {
+            let entry = ended("token-revoked", &token, caller);
+            revoke(ctx, token).await?;
+            entry
+        }
+    };
+
+    ctx.events.record(entry);
+    Ok(())
+}
+
+/// Returns the entry of the history for an operation that a caller has ended.
+fn ended(action: &str, operation: &Operation, caller: &Caller) -> Entry {
+    let urls = operation.resources.iter().flat_map(|all| all.values()).flatten().flatten();
+    let words =
+        Vec::from_iter([&operation.description].into_iter().chain(urls).map(String::as_str));
+    Entry::new(action, paths::operation(operation.id.to_string()), caller).detail(words.join(" "))
 }
 
 async fn revoke(ctx: &Context, token: Operation) -> Result<()> {

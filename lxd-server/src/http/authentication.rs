@@ -35,6 +35,8 @@ pub(crate) const FORWARDED_ADDRESS: &str = "x-lxd-forwarded-address";
 pub(crate) const FORWARDED_USERNAME: &str = "x-lxd-forwarded-username";
 /// The kind of the client's proof: `unix`, `tls` or [`TOKEN_PROTOCOL`].
 pub(crate) const FORWARDED_PROTOCOL: &str = "x-lxd-forwarded-protocol";
+/// The name of a user other than root at the unix socket, which only the history shows.
+pub(crate) const FORWARDED_IDENTITY: &str = "x-lxd-forwarded-identity";
 /// Present if the request comes from a read-only session, which the other headers name by its creator.
 pub(crate) const FORWARDED_READ_ONLY: &str = "x-lxd-forwarded-read-only";
 /// The protocol of forwarded clients that have presented a token.
@@ -95,13 +97,18 @@ pub(crate) async fn identify(
 
 /// Returns the caller as the headers of a forwarded request name it.
 pub(super) fn forwarded_as(ctx: &Context, who: &Caller) -> Requestor {
-    let Some(proof) = who.proof() else { return who.requestor() };
+    let Some(proof) = who.proof() else { return who.author() };
     let (protocol, username) = match principals::shared_proof(ctx, proof) {
         Some(Proof::Certificate(fingerprint)) => ("tls", fingerprint),
         Some(Proof::Token(id)) => (TOKEN_PROTOCOL, id.to_string()),
         None => ("unix", "root".to_owned()),
     };
-    Requestor { protocol: protocol.to_owned(), username, ..who.requestor() }
+    Requestor {
+        protocol: protocol.to_owned(),
+        username,
+        identity: String::new(),
+        ..who.requestor()
+    }
 }
 
 async fn caller(
@@ -349,7 +356,7 @@ fn forwarded_client(headers: &HeaderMap) -> Option<Requestor> {
         username: header(headers, FORWARDED_USERNAME)?.to_owned(),
         protocol: header(headers, FORWARDED_PROTOCOL)?.to_owned(),
         address: header(headers, FORWARDED_ADDRESS)?.to_owned(),
-        identity: String::new(),
+        identity: header(headers, FORWARDED_IDENTITY).unwrap_or_default().to_owned(),
     })
 }
 

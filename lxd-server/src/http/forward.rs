@@ -14,7 +14,8 @@ use tokio::io::copy_bidirectional_with_sizes;
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::authentication::{
-    FORWARDED_ADDRESS, FORWARDED_PROTOCOL, FORWARDED_READ_ONLY, FORWARDED_USERNAME, forwarded_as,
+    FORWARDED_ADDRESS, FORWARDED_IDENTITY, FORWARDED_PROTOCOL, FORWARDED_READ_ONLY,
+    FORWARDED_USERNAME, forwarded_as,
 };
 use super::bearer;
 use super::slots::Slot;
@@ -92,6 +93,7 @@ async fn send(
         (FORWARDED_ADDRESS, caller.address),
         (FORWARDED_USERNAME, caller.username),
         (FORWARDED_PROTOCOL, caller.protocol),
+        (FORWARDED_IDENTITY, caller.identity),
     ] {
         let value = HeaderValue::try_from(value).context("name the caller")?;
         headers.insert(HeaderName::from_static(name), value);

@@ -9,6 +9,7 @@ use lxd_member::db::tables::{profiles, references};
 use lxd_member::db::{Database, Tx, new_id};
 use lxd_member::error::{Error, Kind, Result};
 use lxd_member::events::old_name;
+use lxd_member::history;
 use lxd_resources::model::edit::Edit;
 use lxd_resources::model::grants;
 use lxd_resources::model::links::{self, Change, Named, Referent};
@@ -146,8 +147,12 @@ pub async fn update(
     let changed = change(&ctx.db, place, name, unchanged, edit).await?;
     apply_profile(ctx, name, &changed).await?;
 
+    let detail = history::join(changed.contents.iter().flat_map(|(old, new)| {
+        let keys = history::changed("keys", &old.config, &new.config);
+        [keys, history::changed("devices", &old.devices, &new.devices)]
+    }));
     let home = changed.project;
-    ctx.events.lifecycle_in(&home, "profile-updated", url(name, &home), place.who, None);
+    ctx.events.lifecycle_with(&home, "profile-updated", url(name, &home), place.who, detail);
     Ok(())
 }
 

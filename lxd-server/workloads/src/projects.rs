@@ -10,6 +10,7 @@ use lxd_member::db::tables::{
 use lxd_member::db::{Database, Tx, new_id};
 use lxd_member::error::{Error, Result};
 use lxd_member::events::old_name;
+use lxd_member::history::{self, Detailed};
 use lxd_member::operations::NewOperation;
 use lxd_resources::everywhere::Patch;
 use lxd_resources::model::edit::Edit;
@@ -136,11 +137,12 @@ pub async fn update(
         policy::check_contents(tx, &present, &new)?;
         project_limits::check_change(tx, &old.config, &new)?;
         projects::update(tx, &new)?;
-        scoped::check_project(tx, &old.config, &new)
+        scoped::check_project(tx, &old.config, &new)?;
+        Ok(Detailed { value: (), detail: history::changed("keys", &old.config, &new.config) })
     });
-    write.await?;
+    let detail = write.await?.detail;
 
-    ctx.events.lifecycle_in(name, "project-updated", paths::project(name), who, None);
+    ctx.events.lifecycle_with(name, "project-updated", paths::project(name), who, detail);
     Ok(())
 }
 

@@ -36,7 +36,7 @@ fn any_member_reports_on_all_members() -> Result<()> {
     wait_for(second, history, "The changes of node4 are missing")?;
     Daemon::start_ready(last)?;
     let complete = wait_for(second, history, ",node4,tls/laptop (")?;
-    ensure!(complete.ends_with(",node1,root,profile-deleted,/1.0/profiles/p\n"), "{complete}");
+    ensure!(complete.ends_with(",node1,root,profile-deleted,/1.0/profiles/p,\n"), "{complete}");
 
     second.lxc(&["cluster", "remove", "node4"])?;
     ensure!(first.sh(history)? == complete, "the changes of the removed member are kept");

@@ -22,7 +22,7 @@ pub(crate) struct Arguments {
     /// Number of the latest changes to show
     #[arg(short = 'n', long, value_name = "number", default_value_t = 50)]
     limit: usize,
-    /// Show only changes whose action or object contains this text
+    /// Show only changes whose identity, action, object or detail contains this text
     #[arg(long, value_name = "text")]
     search: Option<String>,
 }
@@ -36,11 +36,14 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
     // The trust list only adds names to the changes of earlier releases.
     let trusted: Vec<Certificate> = client.get(&path).await.unwrap_or_default();
     let row = |change: &Change| {
-        let Change { timestamp, location, action, source, requestor } = change.clone();
+        let Change { timestamp, location, action, source, requestor, detail, error } =
+            change.clone();
         let time = timestamp.strftime("%Y/%m/%d %H:%M:%S%.3f UTC").to_string();
-        vec![time, location, user(&requestor, &trusted), action, source]
+        let separator = if detail.is_empty() || error.is_empty() { "" } else { ": " };
+        let detail = format!("{detail}{separator}{error}");
+        vec![time, location, user(&requestor, &trusted), action, source, detail]
     };
-    let columns = vec!["TIME", "MEMBER", "USER", "ACTION", "OBJECT"];
+    let columns = vec!["TIME", "MEMBER", "USER", "ACTION", "OBJECT", "DETAIL"];
     let rows = Rows { columns, rows: history.changes.iter().map(row).collect() };
     ctx.ui.data(table::render_object(list.output.format, &history.changes, rows)?)?;
     for name in history.missing {
@@ -55,6 +58,9 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
 fn user(requestor: &Requestor, trusted: &[Certificate]) -> String {
     let Requestor { username, protocol, address, identity } = requestor;
     let identity = Some(identity).filter(|identity| !identity.is_empty());
+    if address == "@" {
+        return identity.unwrap_or(username).clone();
+    }
     if protocol != "tls" {
         return identity.map_or_else(|| username.clone(), |name| format!("{name} at {address}"));
     }

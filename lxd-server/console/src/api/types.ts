@@ -60,13 +60,21 @@ pool: string, name: string, };
 export type BackupKind = "instance" | "volume" | "database";
 
 /**
- * A recorded [`Lifecycle`] event without its context, which can contain secrets.
+ * An entry of the history. Unlike a [`Lifecycle`] event, it has no context, which can contain secrets.
  */
 export type Change = { timestamp: string,
 /**
  * Name of the member that made the change.
  */
-location: string, action: string, source: string, requestor: Requestor, };
+location: string, action: string, source: string, requestor: Requestor,
+/**
+ * The names that the action and the source lack, such as that of an identity.
+ */
+detail?: string,
+/**
+ * The reason for a failure.
+ */
+error?: string, };
 
 /**
  * The class of an operation.

@@ -101,7 +101,10 @@ export function RecentChanges(): JSX.Element {
 function HistoryTable(): JSX.Element {
   const [search, setSearch] = useState("");
   const isFound = (change: Change): boolean =>
-    matches(`${change.action} ${change.source} ${authorOf(change)} ${change.location}`, search);
+    matches(
+      `${change.action} ${change.source} ${detailOf(change)} ${authorOf(change)} ${change.location}`,
+      search,
+    );
 
   return (
     <Card
@@ -127,6 +130,7 @@ function HistoryTable(): JSX.Element {
                 { title: "Time", cell: (change) => date(change.timestamp) },
                 { title: "Change", text: (change) => change.action, cell: summaryOf },
                 { title: "By", text: authorOf },
+                { title: "Detail", text: detailOf, kind: "detail" },
                 {
                   title: "Member",
                   text: (change) => change.location,
@@ -160,6 +164,10 @@ function summaryOf({ action, source }: Change): JSX.Element {
       {source !== "/1.0/auth/login-links" && <strong>{objectName(source)}</strong>}
     </span>
   );
+}
+
+function detailOf({ detail, error }: Change): string {
+  return [detail, error].filter(Boolean).join(": ");
 }
 
 function keyOf(change: Change): string {

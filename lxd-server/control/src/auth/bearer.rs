@@ -10,8 +10,10 @@ use lxd_member::db::Tx;
 use lxd_member::db::tables::auth_tokens::{self, Grantee, Kind, Token};
 use lxd_member::db::tables::identities::{self, Identity};
 use lxd_member::error::{Error, Result};
+use lxd_member::history::{Detailed, Entry};
 use shared_api::auth::AuthMethod;
 use shared_api::expiry::Expiry;
+use shared_api::projects::DEFAULT;
 
 const DEFAULT_EXPIRY: &str = "10y";
 
@@ -35,7 +37,7 @@ pub async fn issue(ctx: &Context, who: &Caller, name: &Name, expiry: &str) -> Re
     });
     write.await?;
 
-    ctx.events.lifecycle("identity-updated", object(&identity).url(), who, None);
+    announce(ctx, who, "identity-token-issued", located(&identity));
     Ok(secret)
 }
 
@@ -48,11 +50,21 @@ pub async fn revoke(ctx: &Context, who: &Caller, name: &Name) -> Result<()> {
         }
 
         auth_tokens::delete_of_identity(tx, identity.id)?;
-        Ok(object(&identity).url())
+        Ok(located(&identity))
     });
 
-    ctx.events.lifecycle("identity-updated", write.await?, who, None);
+    announce(ctx, who, "identity-token-revoked", write.await?);
     Ok(())
+}
+
+/// Returns the URL of an identity with its name.
+fn located(identity: &Identity) -> Detailed<String> {
+    Detailed { value: object(identity).url(), detail: format!("bearer/{}", identity.name) }
+}
+
+fn announce(ctx: &Context, who: &Caller, action: &str, url: Detailed<String>) {
+    ctx.events.record(Entry::new(action, &url.value, who).detail(url.detail));
+    ctx.events.lifecycle_only(DEFAULT, "identity-updated", url.value, who, None);
 }
 
 fn find(tx: &mut Tx<'_>, who: &Caller, name: &Name) -> Result<Identity> {

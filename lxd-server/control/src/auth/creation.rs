@@ -11,9 +11,11 @@ use lxd_member::db::Tx;
 use lxd_member::db::tables::auth_tokens::{self, Grantee, Kind, Token};
 use lxd_member::db::tables::identities::{self, Identity};
 use lxd_member::error::{Error, Result};
+use lxd_member::history;
 use lxd_resources::model::tokens;
 use shared_api::auth::{AuthMethod, IdentitiesBearerPost, IdentitiesTlsPost};
 use shared_api::certificates::AddToken;
+use shared_api::projects::DEFAULT;
 use uuid::Uuid;
 
 /// Creates an identity that has no bearer token yet, and returns its URL.
@@ -67,7 +69,7 @@ pub async fn pending(ctx: &Context, who: &Caller, request: &IdentitiesTlsPost) -
     });
     let id = write.await?;
     if id == new.id {
-        ctx.events.lifecycle("identity-created", object(&new).url(), who, None);
+        announce(ctx, who, &object(&new).url(), &new, &request.groups);
     } else {
         ctx.db.write_idempotent(|tx| replace_token(tx, id, &token)).await?;
     }
@@ -100,8 +102,14 @@ async fn create(ctx: &Context, who: &Caller, new: &Identity, groups: &[String]) 
         ctx.db.write("create", |tx| insert(tx, who, new, groups).map(|()| object(new).url()));
     let url = write.await?;
 
-    ctx.events.lifecycle("identity-created", &url, who, None);
+    announce(ctx, who, &url, new, groups);
     Ok(url)
+}
+
+fn announce(ctx: &Context, who: &Caller, url: &str, new: &Identity, groups: &[String]) {
+    let name = format!("{}/{}", new.method.name(), new.name);
+    let detail = history::join([name, history::list("added to", groups)]);
+    ctx.events.lifecycle_with(DEFAULT, "identity-created", url, who, detail);
 }
 
 fn insert(tx: &mut Tx<'_>, who: &Caller, new: &Identity, groups: &[String]) -> Result<()> {

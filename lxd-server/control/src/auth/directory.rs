@@ -49,6 +49,13 @@ impl Name {
 }
 
 impl Client {
+    /// Returns the client as `lxc auth` names it.
+    pub(super) fn full_name(&self) -> String {
+        let is_address = self.method == AuthMethod::Oidc;
+        let name = if is_address { &self.identifier } else { &self.name };
+        format!("{}/{name}", self.method.name())
+    }
+
     pub(super) fn is_visible(&self, who: &Caller) -> bool {
         if let Some(identity) = &self.identity {
             return who.may(Action::View, &object(identity));

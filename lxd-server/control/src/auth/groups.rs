@@ -9,11 +9,13 @@ use lxd_member::db::tables::permissions;
 use lxd_member::db::tables::provider_groups::{self, ProviderGroup};
 use lxd_member::db::{Tx, new_id};
 use lxd_member::error::{Error, Result};
+use lxd_member::history::{self, Detailed};
 use serde_json::Map;
 use shared_api::auth::{
     AuthGroup, AuthGroupPut, AuthGroupsPost, Entitlement, InvalidPermission, Permission,
 };
 use shared_api::paths;
+use shared_api::projects::DEFAULT;
 use std::collections::BTreeSet;
 
 /// Returns the groups that the caller may see.
@@ -45,11 +47,12 @@ pub async fn create(ctx: &Context, who: &Caller, request: AuthGroupsPost) -> Res
     let new = Group { id: new_id(), name, description };
     let write = ctx.db.write("create", |tx| {
         check_new_name(tx, &new.name)?;
-        store(tx, &new, &permissions)
+        store(tx, &new, &[], &permissions)
     });
-    write.await?;
+    let detail = write.await?.detail;
 
-    ctx.events.lifecycle("auth-group-created", paths::auth_group(&new.name), who, None);
+    let source = paths::auth_group(&new.name);
+    ctx.events.lifecycle_with(DEFAULT, "auth-group-created", source, who, detail);
     Ok(())
 }
 
@@ -64,12 +67,14 @@ pub async fn change(
 
     let write = ctx.db.write("change", |tx| {
         let Group { id, name, description } = find(tx, name)?;
-        let wanted = edit(AuthGroupPut { description, permissions: permissions_of(tx, id)? })?;
-        store(tx, &Group { id, name, description: wanted.description }, &wanted.permissions)
+        let present = permissions_of(tx, id)?;
+        let wanted = edit(AuthGroupPut { description, permissions: present.clone() })?;
+        let group = Group { id, name, description: wanted.description };
+        store(tx, &group, &present, &wanted.permissions)
     });
-    write.await?;
+    let detail = write.await?.detail;
 
-    ctx.events.lifecycle("auth-group-updated", paths::auth_group(name), who, None);
+    ctx.events.lifecycle_with(DEFAULT, "auth-group-updated", paths::auth_group(name), who, detail);
     Ok(())
 }
 
@@ -105,19 +110,25 @@ pub(super) fn visible(who: &Caller, names: &BTreeSet<String>) -> Vec<String> {
     names.iter().filter(|name| is_visible(who, name)).cloned().collect()
 }
 
-/// Replaces the groups of a member. Groups that the caller cannot see are neither added nor removed.
+/// Replaces the groups of a member, and describes the change. Groups that the caller cannot see are neither added nor
+/// removed.
 pub(super) fn assign(
     tx: &mut Tx<'_>,
     who: &Caller,
     present: &mut BTreeSet<String>,
     wanted: &[String],
-) -> Result<()> {
+) -> Result<String> {
+    let former = present.clone();
     present.retain(|name| !is_visible(who, name));
     for name in wanted {
         authorize(who, Action::View, &object(name))?;
         present.insert(find(tx, name)?.name);
     }
-    Ok(())
+
+    Ok(history::join([
+        history::list("added to", present.difference(&former)),
+        history::list("removed from", former.difference(present)),
+    ]))
 }
 
 pub(super) fn is_visible(who: &Caller, name: &str) -> bool {
@@ -158,10 +169,27 @@ fn permissions_of(tx: &mut Tx<'_>, id: i64) -> Result<Vec<Permission>> {
     Ok(permissions::of_groups(tx, &[id].into())?.iter().map(Grant::permission).collect())
 }
 
-fn store(tx: &mut Tx<'_>, group: &Group, wanted: &[Permission]) -> Result<()> {
+/// Stores a group, and names the permissions that it gains and loses.
+fn store(
+    tx: &mut Tx<'_>,
+    group: &Group,
+    present: &[Permission],
+    wanted: &[Permission],
+) -> Result<Detailed<()>> {
     let grants = wanted.iter().map(parse).collect::<Result<Vec<_>, _>>().map_err(Error::invalid)?;
     table::store(tx, group)?;
-    permissions::set(tx, group.id, &grants)
+    permissions::set(tx, group.id, &grants)?;
+
+    let names = |all: &[Permission]| {
+        BTreeSet::from_iter(all.iter().map(|one| format!("{} on {}", one.entitlement, one.url)))
+    };
+    let old = names(present);
+    let new = names(&permissions_of(tx, group.id)?);
+    let detail = history::join([
+        history::list("granted", new.difference(&old)),
+        history::list("revoked", old.difference(&new)),
+    ]);
+    Ok(Detailed { value: (), detail })
 }
 
 fn parse(permission: &Permission) -> Result<Grant, InvalidPermission> {

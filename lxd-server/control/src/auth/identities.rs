@@ -10,11 +10,13 @@ use lxd_member::db::Tx;
 use lxd_member::db::tables::auth_tokens::{self, Kind};
 use lxd_member::db::tables::{deleted_accounts, identities as table};
 use lxd_member::error::{Error, Result};
+use lxd_member::history::{self, Detailed};
 use lxd_member::tls::fingerprint;
 use serde::{Deserialize, Serialize};
 use shared_api::auth::{AuthMethod, Identity, IdentityInfo, IdentityPut};
 use shared_api::certificates::pem;
 use shared_api::paths;
+use shared_api::projects::DEFAULT;
 
 /// The lifecycle event that a write has caused.
 #[derive(Serialize, Deserialize)]
@@ -83,7 +85,8 @@ pub async fn change(
         let wanted = edit(found.show(who))?;
 
         if let Some(identity) = &found.identity {
-            return apply(tx, who, identity, &wanted);
+            let Detailed { value, detail } = apply(tx, who, identity, &wanted)?;
+            return Ok(Detailed { value, detail: history::join([found.full_name(), detail]) });
         }
         if !wanted.groups.is_empty() {
             return Err(Error::invalid(
@@ -93,11 +96,12 @@ pub async fn change(
 
         let change = Change { certificate: Some(wanted.tls_certificate), ..Change::default() };
         let new = certificates::change_entry(tx, &found.identifier, &change, who, |_| Ok(()))?;
-        Ok(Event::new("certificate-updated", paths::certificate(new)))
+        let value = Event::new("certificate-updated", paths::certificate(new.value));
+        Ok(Detailed { value, detail: new.detail })
     });
 
-    let Event { action, url } = write.await?;
-    ctx.events.lifecycle(&action, url, who, None);
+    let Detailed { value: Event { action, url }, detail } = write.await?;
+    ctx.events.lifecycle_with(DEFAULT, &action, url, who, detail);
     Ok(())
 }
 
@@ -106,9 +110,11 @@ pub async fn delete(ctx: &Context, who: &Caller, name: &Name) -> Result<()> {
     let now = clock::now();
     let write = ctx.db.write("delete", |tx| {
         let found = directory::find(tx, who, name)?;
+        let detail = found.full_name();
         let Some(identity) = found.identity else {
             let deleted = certificates::delete_entry(tx, &found.identifier, who)?;
-            return Ok(Event::new("certificate-deleted", paths::certificate(deleted)));
+            let value = Event::new("certificate-deleted", paths::certificate(deleted.value));
+            return Ok(Detailed { value, detail });
         };
 
         authorize(who, Action::Delete, &object(&identity))?;
@@ -116,11 +122,11 @@ pub async fn delete(ctx: &Context, who: &Caller, name: &Name) -> Result<()> {
         if identity.method == AuthMethod::Oidc {
             deleted_accounts::insert(tx, &identity.account, now)?;
         }
-        Ok(Event::new("identity-deleted", object(&identity).url()))
+        Ok(Detailed { value: Event::new("identity-deleted", object(&identity).url()), detail })
     });
 
-    let Event { action, url } = write.await?;
-    ctx.events.lifecycle(&action, url, who, None);
+    let Detailed { value: Event { action, url }, detail } = write.await?;
+    ctx.events.lifecycle_with(DEFAULT, &action, url, who, detail);
     Ok(())
 }
 
@@ -143,7 +149,7 @@ fn apply(
     who: &Caller,
     old: &table::Identity,
     wanted: &IdentityPut,
-) -> Result<Event> {
+) -> Result<Detailed<Event>> {
     // A session cannot renew the certificate, because it would then outlive its expiry.
     let is_renewal = who.fingerprint() == Some(&old.identifier)
         && old.groups == wanted.groups.iter().cloned().collect();
@@ -152,7 +158,7 @@ fn apply(
     }
 
     let mut new = old.clone();
-    groups::assign(tx, who, &mut new.groups, &wanted.groups)?;
+    let assigned = groups::assign(tx, who, &mut new.groups, &wanted.groups)?;
     if !wanted.tls_certificate.is_empty() {
         if old.certificate.is_empty() {
             return Err(Error::invalid("The identity has no certificate that could be replaced"));
@@ -161,7 +167,10 @@ fn apply(
     }
 
     table::store(tx, &new)?;
-    Ok(Event::new("identity-updated", object(&new).url()))
+
+    let renewed = (new.identifier != old.identifier).then(|| "new certificate".to_owned());
+    let detail = history::join([assigned].into_iter().chain(renewed));
+    Ok(Detailed { value: Event::new("identity-updated", object(&new).url()), detail })
 }
 
 /// Returns the tokens whose expiry their identity shows.

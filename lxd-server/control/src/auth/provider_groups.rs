@@ -6,8 +6,10 @@ use lxd_member::context::Context;
 use lxd_member::db::tables::provider_groups::{self as table, ProviderGroup};
 use lxd_member::db::{Tx, new_id};
 use lxd_member::error::{Error, Result};
+use lxd_member::history::Detailed;
 use serde_json::Map;
 use shared_api::auth::IdentityProviderGroup;
+use shared_api::projects::DEFAULT;
 use std::collections::BTreeSet;
 
 /// Returns the groups that the caller may see.
@@ -36,12 +38,13 @@ pub async fn create(ctx: &Context, who: &Caller, request: &IdentityProviderGroup
         check_new_name(tx, &request.name)?;
 
         let mut new = ProviderGroup { id, name: request.name.clone(), groups: BTreeSet::new() };
-        groups::assign(tx, who, &mut new.groups, &request.groups)?;
-        table::store(tx, &new)
+        let detail = groups::assign(tx, who, &mut new.groups, &request.groups)?;
+        table::store(tx, &new).map(|value| Detailed { value, detail })
     });
-    write.await?;
+    let detail = write.await?.detail;
 
-    ctx.events.lifecycle("identity-provider-group-created", object(&request.name).url(), who, None);
+    let source = object(&request.name).url();
+    ctx.events.lifecycle_with(DEFAULT, "identity-provider-group-created", source, who, detail);
     Ok(())
 }
 
@@ -57,12 +60,13 @@ pub async fn change(
     let write = ctx.db.write("change", |tx| {
         let mut group = find(tx, name)?;
         let wanted = edit(show(who, &group))?;
-        groups::assign(tx, who, &mut group.groups, &wanted)?;
-        table::store(tx, &group)
+        let detail = groups::assign(tx, who, &mut group.groups, &wanted)?;
+        table::store(tx, &group).map(|value| Detailed { value, detail })
     });
-    write.await?;
+    let detail = write.await?.detail;
 
-    ctx.events.lifecycle("identity-provider-group-updated", object(name).url(), who, None);
+    let source = object(name).url();
+    ctx.events.lifecycle_with(DEFAULT, "identity-provider-group-updated", source, who, detail);
     Ok(())
 }
 

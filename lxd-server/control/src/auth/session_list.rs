@@ -8,8 +8,10 @@ use lxd_member::context::Context;
 use lxd_member::db::Tx;
 use lxd_member::db::tables::auth_tokens::{self, Kind, Token};
 use lxd_member::error::{Error, Result};
+use lxd_member::history::Detailed;
 use shared_api::auth::{AuthMethod, OidcSession};
 use shared_api::paths;
+use shared_api::projects::DEFAULT;
 
 /// A session with its user.
 struct Open {
@@ -40,11 +42,14 @@ pub async fn delete(ctx: &Context, who: &Caller, uuid: &str) -> Result<()> {
             Some(user) => user.authorize_logout(who)?,
             None => authorize(who, Action::Administer, Entity::Server)?,
         }
-        auth_tokens::delete(tx, token.id)
-    });
-    write.await?;
 
-    ctx.events.lifecycle("oidc-session-deleted", paths::oidc_session(uuid), who, None);
+        let detail = user.map_or_else(|| "root".to_owned(), |user| user.full_name());
+        auth_tokens::delete(tx, token.id).map(|value| Detailed { value, detail })
+    });
+    let detail = write.await?.detail;
+
+    let source = paths::oidc_session(uuid);
+    ctx.events.lifecycle_with(DEFAULT, "oidc-session-deleted", source, who, detail);
     Ok(())
 }
 

@@ -20,7 +20,7 @@ const PAUSE: Duration = Duration::from_millis(200);
 /// The requested part of the history.
 #[derive(Clone, Copy, Debug)]
 pub struct Selection<'a> {
-    /// A part of the action or of the object's URL.
+    /// A part of the action, the object's URL, the detail or the author's identity.
     pub search: &'a str,
     /// The number of the latest changes.
     pub limit: usize,
@@ -44,7 +44,7 @@ pub async fn of_cluster(ctx: &Context, who: &Caller, wanted: Selection<'_>) -> R
         missing.retain(|other| other.id != member.id);
     }
     let missing = missing.into_iter().map(|member| member.name).collect();
-    changes.retain(|change| who.sees_changes_at(&change.source));
+    let changes = changes.into_iter().filter_map(|change| who.view_of_entry(change)).collect();
     Ok(History { changes: select(changes, wanted), missing })
 }
 
@@ -98,7 +98,9 @@ async fn ask(ctx: &Context, member: &OtherMember, selection: Selection<'_>) -> O
 }
 
 fn select(mut changes: Vec<Change>, Selection { search, limit }: Selection<'_>) -> Vec<Change> {
-    changes.retain(|change| change.action.contains(search) || change.source.contains(search));
+    changes.retain(|Change { action, source, detail, requestor, .. }| {
+        [action, source, detail, &requestor.identity].iter().any(|text| text.contains(search))
+    });
     changes.sort_by_key(|change| change.timestamp);
     changes.split_off(changes.len().saturating_sub(limit))
 }

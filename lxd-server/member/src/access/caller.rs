@@ -195,11 +195,29 @@ impl Caller {
         }
     }
 
+    /// Returns the sender as the history names it. Events have `root` for the daemon and all users of the unix socket.
+    pub fn author(&self) -> Requestor {
+        match self {
+            Self::Daemon => Requestor {
+                username: "cluster".to_owned(),
+                protocol: "cluster".to_owned(),
+                ..self.requestor()
+            },
+            Self::Socket { uid } if *uid != 0 => {
+                Requestor { identity: format!("unix/{uid}"), ..self.requestor() }
+            }
+            Self::Member(MemberCaller { sender: Some(sender), .. }) => sender.clone(),
+            _ => self.requestor(),
+        }
+    }
+
     /// Returns the sender as events and other members name it. For a forwarded request, that is the original client.
     pub fn requestor(&self) -> Requestor {
         let (username, protocol) = match self {
             Self::Daemon | Self::Socket { .. } => ("root", "unix"),
-            Self::Member(MemberCaller { sender: Some(sender), .. }) => return sender.clone(),
+            Self::Member(MemberCaller { sender: Some(sender), .. }) => {
+                return Requestor { identity: String::new(), ..sender.clone() };
+            }
             Self::Member(member) => (&*member.name, "cluster"),
             Self::Client(client) => (&*client.principal.id, client.principal.protocol()),
             Self::Joiner { .. } | Self::Metrics { .. } | Self::Untrusted { .. } => {

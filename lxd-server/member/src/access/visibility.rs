@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use serde::Deserialize;
 use shared_api::auth::{Entitlement, Right};
 use shared_api::config::Map;
-use shared_api::events::{Event, Kind, Lifecycle};
+use shared_api::events::{Change, Event, Kind, Lifecycle};
 use shared_api::instances::{InstanceFull, InstanceSnapshot};
 use shared_api::notifications::HIDDEN;
 use shared_api::operations::{Class, Operation};
@@ -115,9 +115,28 @@ impl Caller {
         self.may(Action::ViewOperations, container).then_some(operation)
     }
 
-    /// Returns whether the caller may learn about the changes with this source.
-    pub fn sees_changes_at(&self, source: &str) -> bool {
-        self.sees_changes_of(&Object::containing(source)) || self.sees_backup(source)
+    /// Returns an entry of the history as the caller may see it, if at all.
+    pub fn view_of_entry(&self, mut change: Change) -> Option<Change> {
+        let object = Object::containing(&change.source);
+        let is_backup = self.sees_backup(&change.source);
+        if !is_backup && !self.sees_changes_of(&object) {
+            return None;
+        }
+
+        let own = self.requestor();
+        let author = &change.requestor;
+        if self.is_admin() || (own.protocol == author.protocol && own.username == author.username) {
+            return Some(change);
+        }
+
+        // An error can quote the request of another client, and a detail names other objects.
+        if !change.error.is_empty() {
+            HIDDEN.clone_into(&mut change.error);
+        }
+        if !is_backup && !self.may(Action::ViewEvents, container(&object)) {
+            change.detail.clear();
+        }
+        Some(change)
     }
 
     /// Returns an event as the caller may see it, if at all.
@@ -168,14 +187,9 @@ impl Caller {
     }
 
     fn sees_changes_of(&self, object: &Object) -> bool {
-        let container = match object.kind {
-            EntityType::Server | EntityType::StoragePool => {
-                return self.may(Action::ViewEvents, Entity::Server);
-            }
-            kind if kind.is_in_project() => Entity::Project(&object.project),
-            _ => Entity::Server,
-        };
-        self.may(Action::ViewEvents, container) || self.may(Action::View, object)
+        let is_common = matches!(object.kind, EntityType::Server | EntityType::StoragePool);
+        self.may(Action::ViewEvents, container(object))
+            || (!is_common && self.may(Action::View, object))
     }
 
     /// Returns whether a source is an off-site backup of a project whose events or backups the caller may see.
@@ -187,4 +201,9 @@ impl Caller {
         let project = unescape(project);
         self.may(Action::ViewEvents, Entity::Project(&project)) || self.sees(&project)
     }
+}
+
+/// Returns the project or the server whose events include those of an object.
+fn container(object: &Object) -> Entity<'_> {
+    if object.kind.is_in_project() { Entity::Project(&object.project) } else { Entity::Server }
 }

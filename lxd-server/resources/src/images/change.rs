@@ -12,6 +12,7 @@ use lxd_member::access::Caller;
 use lxd_member::context::Context;
 use lxd_member::db::tables::images::{self, Image as Row};
 use lxd_member::error::{ErrorContext, Result};
+use lxd_member::history;
 use lxd_member::peers::notify::{self, Notice};
 use serde::Deserialize;
 use shared_api::config::{self, Map};
@@ -103,7 +104,8 @@ pub(super) async fn discard(ctx: &Context, who: &Caller, project: &str, image: &
         }
     }
     let source = url(&image.fingerprint, project);
-    ctx.events.lifecycle_in(project, "image-deleted", source, who, None);
+    let detail = history::list("aliases", image.aliases.iter().map(|alias| &alias.name));
+    ctx.events.lifecycle_with(project, "image-deleted", source, who, detail);
     Ok(())
 }
 

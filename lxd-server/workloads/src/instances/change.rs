@@ -8,6 +8,7 @@ use lxd_member::context::Context;
 use lxd_member::db::tables::{instances, profiles};
 use lxd_member::db::{Tx, new_id};
 use lxd_member::error::{Error, Result};
+use lxd_member::history::{self, Detailed};
 use lxd_resources::model::expand::{self, Expanded};
 use lxd_resources::model::names::instance_url;
 use lxd_resources::model::placement;
@@ -93,9 +94,13 @@ async fn change(
         let present = expand::find(tx, place.project, name)?;
         let writable = writable(&show(present.clone(), &HashMap::new()).instance);
         unchanged(&writable)?;
-        update(tx, place.who, device_id, &present, change(&writable))
+        let value = update(tx, place.who, device_id, &present, change(&writable))?;
+
+        let new = instances::by_id(tx, present.row.id)?;
+        let detail = new.map(|new| describe(&present.row, &new)).unwrap_or_default();
+        Ok(Detailed { value, detail })
     });
-    changed.await?;
+    let detail = changed.await?.detail;
     reached("instance: changed");
     if let Err(error) = Box::pin(apply_change(ctx, &former)).await {
         let device_id = new_id();
@@ -105,8 +110,18 @@ async fn change(
         return restored;
     }
     let source = instance_url(place.project, name);
-    ctx.events.lifecycle_in(place.project, "instance-updated", source, place.who, None);
+    ctx.events.lifecycle_with(place.project, "instance-updated", source, place.who, detail);
     Ok(())
+}
+
+/// Names the changed keys and devices of an instance, and its profiles if they have changed.
+fn describe(old: &instances::Instance, new: &instances::Instance) -> String {
+    let profiles = new.profiles.iter().filter(|_| new.profiles != old.profiles);
+    history::join([
+        history::changed("keys", &old.config, &new.config),
+        history::changed("devices", &old.devices, &new.devices),
+        history::list("profiles", profiles),
+    ])
 }
 
 /// Checks the stored changes of an instance on this host, and applies them.

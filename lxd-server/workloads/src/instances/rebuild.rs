@@ -20,6 +20,7 @@ use lxd_member::db::tables::images as image_table;
 use lxd_member::db::tables::instances::{self, Instance};
 use lxd_member::db::tables::{failovers, replicas};
 use lxd_member::error::{Error, ErrorContext, Result};
+use lxd_member::history::Entry;
 use lxd_member::jobs::{Finish, Job, Outcome};
 use lxd_member::volume_names::instance_volume;
 use lxd_resources::images::{self, Selector};
@@ -89,7 +90,8 @@ async fn replace(ctx: &Context, who: &Caller, named: &Instance, image: Option<&s
     });
     rebuilt.await?;
     let source = instance_url(&named.project, &named.name);
-    ctx.events.lifecycle_in(&named.project, "instance-updated", source, who, None);
+    ctx.events.record(Entry::new("instance-rebuilt", &source, who));
+    ctx.events.lifecycle_only(&named.project, "instance-updated", source, who, None);
     Ok(())
 }
 

@@ -11,10 +11,12 @@ use lxd_member::context::Context;
 use lxd_member::db::tables::instances::Instance;
 use lxd_member::db::tables::snapshots::{self as table, Saved};
 use lxd_member::error::{Error, Result};
+use lxd_member::history::Entry;
 use lxd_member::volume_names::instance_volume;
 use lxd_resources::model::delete_protection;
 use lxd_resources::model::expand;
 use lxd_resources::model::locks::{data_lock, files_lock};
+use lxd_resources::model::names::instance_url;
 use lxd_resources::model::project_limits;
 use lxd_resources::model::root_disk::RootDisk;
 use shared_api::config::{Devices, device};
@@ -104,6 +106,7 @@ pub(super) async fn replace(
         for old in outdated {
             announce_deletion(ctx, who, copy, &old.name);
         }
+        ctx.events.record(Entry::new("instance-refreshed", instance_url(project, name), who));
         Ok(())
     });
     replaced.await

@@ -9,14 +9,17 @@ use futures::StreamExt;
 use futures::stream;
 use host::instance::Mark;
 use host::{instance, network};
+use lxd_member::access::Caller;
 use lxd_member::context::Context;
 use lxd_member::db::tables::instances::{self, State};
 use lxd_member::db::tables::members;
 use lxd_member::error::{Error, ErrorContext, Result};
+use lxd_member::history::Entry;
 use lxd_member::tasks::Task;
 use lxd_resources::model::errors::host_error;
 use lxd_resources::model::expand::{self, Expanded};
 use lxd_resources::model::locks::{instance_lock, place_lock};
+use lxd_resources::model::names::instance_url;
 use lxd_resources::model::{member, protect};
 use lxd_resources::pools::mounted_pool;
 use shared_api::config::{Effective, Setting, device, is_true, setting};
@@ -194,7 +197,11 @@ pub async fn start_unattended(ctx: &Context, one: &Expanded) -> bool {
         ports::require_no_outage(ctx, one).await?;
         state::start(ctx, id).await
     };
-    let Err(error) = started.await else { return true };
+    let source = instance_url(&one.row.project, &one.row.name);
+    let Err(error) = started.await else {
+        ctx.events.record(Entry::new("instance-started", source, &Caller::Daemon));
+        return true;
+    };
 
     match ctx.runtime.mark(id) {
         Some(Mark::Revoked) => {}

@@ -7,8 +7,9 @@ use super::{apply, autorestart, ephemeral, resume, state};
 use host::instance::Ending;
 use lxd_member::access::Caller;
 use lxd_member::context::Context;
-use lxd_member::db::tables::instances;
+use lxd_member::db::tables::instances::{self, Instance};
 use lxd_member::error::Result;
+use lxd_member::history::Entry;
 use lxd_member::jobs::Object;
 use lxd_member::tasks::{GUARDED_STARTS, GUARDING};
 use lxd_resources::model::locks::instance_lock;
@@ -49,15 +50,17 @@ pub(super) async fn clean_up(ctx: &Context, id: InstanceId) -> Result<()> {
         return Ok(());
     }
     if ctx.local.is_running(id).await? {
-        let publish = |event| {
-            let who = Caller::Daemon;
-            let source = instance_url(&row.project, &row.name);
-            ctx.events.lifecycle_in(&row.project, event, source, &who, None);
-        };
-        publish("instance-shutdown");
+        announce_end(ctx, &row);
         if ctx.runtime.ended(id) == Some(Ending::Reboot) {
             state::start_again(ctx, id).await?;
-            publish("instance-restarted");
+            let source = instance_url(&row.project, &row.name);
+            ctx.events.lifecycle_in(
+                &row.project,
+                "instance-restarted",
+                source,
+                &Caller::Daemon,
+                None,
+            );
             return Ok(());
         }
 
@@ -83,6 +86,21 @@ pub(super) async fn clean_up(ctx: &Context, id: InstanceId) -> Result<()> {
 /// Returns what is locked while the daemon kills an instance that it has not locked, so that its end is no crash.
 pub(super) fn kill_lock(id: InstanceId) -> Object {
     Object::named("forced stop of instance", &id.to_string())
+}
+
+/// Publishes the end of a container that was recorded as running. A forced stop has a separate entry with its author.
+fn announce_end(ctx: &Context, row: &Instance) {
+    let who = &Caller::Daemon;
+    let source = instance_url(&row.project, &row.name);
+    ctx.events.lifecycle_only(&row.project, "instance-shutdown", &source, who, None);
+    if ctx.jobs.is_locked(&kill_lock(row.id)) {
+        return;
+    }
+
+    ctx.events.record(match crash(ctx, row.id) {
+        Some(reason) => Entry::new("instance-crashed", source, who).detail(reason),
+        None => Entry::new("instance-shutdown", source, who).detail("from inside"),
+    });
 }
 
 /// Returns the reason for the end of a container, unless it was shut down.

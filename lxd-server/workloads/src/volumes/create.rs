@@ -17,6 +17,7 @@ use lxd_member::db::tables::projects;
 use lxd_member::db::tables::snapshots::{self, SavedVolume, Snapshot};
 use lxd_member::db::tables::volumes::{self as table, Kind, Volume};
 use lxd_member::error::{Error, Result};
+use lxd_member::history::Entry;
 use lxd_member::operations::Metadata;
 use lxd_resources::model::errors::host_error;
 use lxd_resources::model::locks::{name_lock, volume_lock};
@@ -239,11 +240,18 @@ pub(super) async fn build(ctx: &Context, draft: &Draft, origin: &Origin) -> Resu
 
 /// Publishes the creation of a volume on a member.
 pub(super) fn announce(ctx: &Context, who: &Caller, new: &Draft, member: &str) {
+    let url = announce_arrival(ctx, who, new, member);
+    ctx.events.record(Entry::new("storage-volume-created", url, who));
+}
+
+/// Like [`announce`], but leaves the entry in the history to the caller. Returns the URL of the volume.
+pub(super) fn announce_arrival(ctx: &Context, who: &Caller, new: &Draft, member: &str) -> String {
     let path = paths::storage_volume(&new.pool, CUSTOM, &new.name);
     let url = located(path, &new.project, member);
     let context = Metadata::from_iter([("type".to_owned(), CUSTOM.into())]);
     let event = "storage-volume-created";
-    ctx.events.lifecycle_in(&new.project, event, url, who, Some(context));
+    ctx.events.lifecycle_only(&new.project, event, &url, who, Some(context));
+    url
 }
 
 impl Origin {

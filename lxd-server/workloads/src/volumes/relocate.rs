@@ -4,7 +4,7 @@
 
 use super::change::rename;
 use super::copy::{VolumeCopy, create_copy, gone};
-use super::create::{Draft, announce};
+use super::create::{Draft, announce_arrival};
 use super::data::VolumeData;
 use super::users::require_unused;
 use super::{RENAMED, Subject, given_or, reload, task};
@@ -16,6 +16,7 @@ use lxd_member::db::Tx;
 use lxd_member::db::tables::instances::State;
 use lxd_member::db::tables::volumes::{self as table, Volume};
 use lxd_member::error::Result;
+use lxd_member::history::Entry;
 use lxd_member::jobs::{Job, Undo};
 use lxd_member::operations::Progress;
 use lxd_member::peers::lookup::{self, OtherMember};
@@ -71,7 +72,13 @@ pub async fn relocate(
     let ctx = ctx.clone();
     operations.spawn(task, move |progress| async move {
         if is_renamed {
-            return rename(&ctx, &row, &draft.name).await;
+            rename(&ctx, &row, &draft.name).await?;
+
+            let path = paths::storage_volume(&row.pool, CUSTOM, &draft.name);
+            let source = located(path, &row.project, &row.member);
+            let entry = Entry::new("storage-volume-renamed", source, &who);
+            ctx.events.record(entry.detail(format!("formerly {}", row.name)));
+            return Ok(());
         }
         let has_snapshots = !request.volume_only;
         let source = row.id;
@@ -80,10 +87,16 @@ pub async fn relocate(
         let copy = VolumeCopy { draft, source, snapshot, has_snapshots, is_move };
         transfer(&ctx, &copy, member.as_ref(), &progress).await?;
         let location = member.map_or(row.member.clone(), |member| member.name);
-        announce(&ctx, &who, &copy.draft, &location);
+        let arrived = announce_arrival(&ctx, &who, &copy.draft, &location);
         let old = paths::storage_volume(&row.pool, CUSTOM, &row.name);
         let source = located(old, &row.project, &row.member);
-        ctx.events.lifecycle_in(&row.project, "storage-volume-deleted", source, &who, None);
+        ctx.events.lifecycle_only(&row.project, "storage-volume-deleted", &source, &who, None);
+
+        let moved = |url: &str| Entry::new("storage-volume-moved", url, &who);
+        ctx.events.record(moved(&arrived).detail(format!("from {source}")));
+        if copy.draft.project != row.project {
+            ctx.events.record(moved(&source).detail(format!("to {arrived}")));
+        }
         Ok(())
     })
 }

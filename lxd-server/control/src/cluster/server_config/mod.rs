@@ -18,6 +18,7 @@ use lxd_member::access::Caller;
 use lxd_member::context::Context;
 use lxd_member::db::tables::{auth_tokens, config, members};
 use lxd_member::error::{Error, Result};
+use lxd_member::history;
 use lxd_resources::images;
 use lxd_resources::model::member;
 use lxd_workloads::data::daemon_storage;
@@ -26,6 +27,8 @@ use shared_api::config::acme::PROVIDER_ENVIRONMENT;
 use shared_api::config::server::{CLUSTER_ADDRESS, Scope, TRUST_PASSWORD, checked, scope};
 use shared_api::config::{Map, Values, oidc};
 use shared_api::notifications::HIDDEN;
+use shared_api::projects::DEFAULT;
+use std::collections::BTreeSet;
 
 /// The effect of a request on keys that it omits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -83,7 +86,11 @@ pub async fn update(
     if let Err(error) = applied.await {
         return daemon_storage::apply(ctx, &volumes).await.and(Err(error));
     }
-    ctx.events.lifecycle("config-updated", shared_api::paths::API, caller, None);
+
+    let unset = present.keys().filter(|_| omitted == OmittedKeys::Unset);
+    let keys = values.keys().chain(unset).filter(|key| present.get(*key) != values.get(*key));
+    let detail = history::list("keys", BTreeSet::from_iter(keys));
+    ctx.events.lifecycle_with(DEFAULT, "config-updated", shared_api::paths::API, caller, detail);
     Ok(())
 }
 

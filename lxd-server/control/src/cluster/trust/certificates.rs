@@ -11,6 +11,7 @@ use lxd_member::db::tables::certificates::{self, Certificate, Kind};
 use lxd_member::db::tables::{config, identities};
 use lxd_member::db::{self, Tx};
 use lxd_member::error::{Error, Result};
+use lxd_member::history::{self, Detailed};
 use lxd_member::tls::fingerprint;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
@@ -20,6 +21,7 @@ use shared_api::config::server::TRUST_PASSWORD;
 use shared_api::encoding;
 use shared_api::operations::Operation;
 use shared_api::paths;
+use shared_api::projects::DEFAULT;
 use std::collections::BTreeSet;
 use x509_parser::prelude::{FromDer, X509Certificate};
 
@@ -66,7 +68,15 @@ pub async fn add(
 ) -> Result<Added> {
     if request.token {
         authorize(caller, Action::Administer, Entity::Server)?;
-        return client_tokens::create(ctx, request).await.map(Box::new).map(Added::Token);
+        let token = client_tokens::create(ctx, request).await?;
+
+        let entry = history::Entry::new("certificate-token-created", paths::CERTIFICATES, caller);
+        ctx.events.record(entry.detail(describe(
+            &request.name,
+            request.restricted,
+            &request.projects,
+        )));
+        return Ok(Added::Token(Box::new(token)));
     }
     if caller.is_listed_client() && request.certificate.is_empty() {
         return Err(Error::invalid("Client is already trusted"));
@@ -104,7 +114,7 @@ pub async fn add(
         Some(Presented::Join(_)) => insert(ctx, &entry, "Client is already trusted").await?,
         None => insert(ctx, &entry, "Certificate already in trust store").await?,
     }
-    publish(ctx, "certificate-created", &entry.fingerprint, caller);
+    publish(ctx, "certificate-created", detailed(&entry), caller);
     Ok(Added::Trusted(paths::certificate(entry.fingerprint)))
 }
 
@@ -170,8 +180,7 @@ pub async fn update(
     unchanged: impl Fn(&Certificate) -> Result<()> + Send + Sync,
 ) -> Result<()> {
     let write = ctx.db.write("update", |tx| change_entry(tx, prefix, change, caller, &unchanged));
-    let fingerprint = write.await?;
-    publish(ctx, "certificate-updated", &fingerprint, caller);
+    publish(ctx, "certificate-updated", write.await?, caller);
     Ok(())
 }
 
@@ -182,7 +191,7 @@ pub(crate) fn change_entry(
     change: &Change,
     caller: &Caller,
     unchanged: impl Fn(&Certificate) -> Result<()>,
-) -> Result<String> {
+) -> Result<Detailed<String>> {
     let old = find_permitted(tx, prefix, caller, Action::Edit)?;
     unchanged(&old)?;
 
@@ -194,7 +203,7 @@ pub(crate) fn change_entry(
         certificates::renew(tx, &old.fingerprint, &entry)?;
     }
     certificates::update(tx, &entry)?;
-    Ok(entry.fingerprint)
+    Ok(detailed(&entry))
 }
 
 impl Change {
@@ -281,19 +290,23 @@ pub(crate) fn parse(text: &str) -> Result<Vec<u8>> {
 /// Deletes an entry.
 pub async fn delete(ctx: &Context, prefix: &str, caller: &Caller) -> Result<()> {
     let fingerprint = ctx.db.write("delete", |tx| delete_entry(tx, prefix, caller)).await?;
-    publish(ctx, "certificate-deleted", &fingerprint, caller);
+    publish(ctx, "certificate-deleted", fingerprint, caller);
     Ok(())
 }
 
 /// Performs the write of [`delete`], and returns the fingerprint.
-pub(crate) fn delete_entry(tx: &mut Tx<'_>, prefix: &str, caller: &Caller) -> Result<String> {
+pub(crate) fn delete_entry(
+    tx: &mut Tx<'_>,
+    prefix: &str,
+    caller: &Caller,
+) -> Result<Detailed<String>> {
     let entry = find_permitted(tx, prefix, caller, Action::Delete)?;
     if entry.kind == Kind::Server {
         return Err(Error::invalid("The certificate of a cluster member cannot be deleted"));
     }
 
     certificates::delete(tx, &entry.fingerprint)?;
-    Ok(entry.fingerprint)
+    Ok(detailed(&entry))
 }
 
 /// Returns the name of a kind in the API.
@@ -362,8 +375,23 @@ fn checked_name(name: &str) -> Result<String> {
     Ok(name.to_owned())
 }
 
-fn publish(ctx: &Context, action: &str, fingerprint: &str, caller: &Caller) {
-    ctx.events.lifecycle(action, paths::certificate(fingerprint), caller, None);
+/// Names a client of the trust list and its restriction.
+pub(super) fn describe(name: &str, is_restricted: bool, projects: &[String]) -> String {
+    match is_restricted {
+        true => format!("tls/{name}; restricted to [{}]", projects.join(", ")),
+        false => format!("tls/{name}"),
+    }
+}
+
+/// Returns the fingerprint of an entry with its description.
+fn detailed(entry: &Certificate) -> Detailed<String> {
+    let detail = describe(&entry.name, entry.restricted, &entry.projects);
+    Detailed { value: entry.fingerprint.clone(), detail }
+}
+
+fn publish(ctx: &Context, action: &str, fingerprint: Detailed<String>, caller: &Caller) {
+    let source = paths::certificate(fingerprint.value);
+    ctx.events.lifecycle_with(DEFAULT, action, source, caller, fingerprint.detail);
 }
 
 #[cfg(test)]

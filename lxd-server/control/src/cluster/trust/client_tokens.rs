@@ -13,6 +13,7 @@ use lxd_member::db::tables::client_tokens::{self, Token};
 use lxd_member::db::tables::identities::{self, Identity};
 use lxd_member::db::tables::{config, members};
 use lxd_member::error::{Error, Result};
+use lxd_member::history::Detailed;
 use lxd_resources::model::{member, projects, schema, tokens};
 use serde::{Deserialize, Serialize};
 use shared_api::auth::AuthMethod;
@@ -104,23 +105,25 @@ pub async fn redeem(
     let write = ctx.db.write("redeem", |tx| {
         if let Some(pending) = find_pending(tx, presented, now)? {
             let Certificate { fingerprint: identifier, certificate, .. } = new.clone();
+            let detail = format!("tls/{}; token used", pending.name);
             auth_tokens::delete_of_identity(tx, pending.id)?;
             identities::store(tx, &Identity { identifier, certificate, ..pending })?;
-            return Ok(Redeemed::Identity);
+            return Ok(Detailed { value: Redeemed::Identity, detail });
         }
 
         let Token { id, name, restricted, projects, .. } = find(tx, presented, now)?;
+        let detail = super::certificates::describe(&name, restricted, &projects);
         let new = Certificate { name, restricted, projects, ..new.clone() };
         certificates::insert(tx, row, &new)?;
         client_tokens::delete(tx, id)?;
-        Ok(Redeemed::Operation(id))
+        Ok(Detailed { value: Redeemed::Operation(id), detail })
     });
 
     let attempts = super::attempts(ctx);
     let source = caller.address().map(|address| address.ip());
     let redeemed = attempts.guard(source, "client token", write).await?;
 
-    let (action, url) = match redeemed {
+    let (action, url) = match redeemed.value {
         Redeemed::Identity => {
             ("identity-updated", paths::identity(AuthMethod::Tls.name(), &new.fingerprint))
         }
@@ -131,7 +134,7 @@ pub async fn redeem(
             ("certificate-created", paths::certificate(&new.fingerprint))
         }
     };
-    ctx.events.lifecycle(action, &url, caller, None);
+    ctx.events.lifecycle_with(projects::DEFAULT, action, &url, caller, redeemed.detail);
     Ok(url)
 }
 

@@ -16,6 +16,7 @@ use lxd_member::db::tables::snapshots::{self, SavedVolume, Snapshot};
 use lxd_member::db::tables::volumes::{self, Kind, Volume};
 use lxd_member::db::tables::{places, projects};
 use lxd_member::error::{self, Error, Result};
+use lxd_member::history::Entry;
 use lxd_resources::model::errors::host_error;
 use lxd_resources::model::locks::instance_lock;
 use lxd_resources::model::names::instance_url;
@@ -58,7 +59,11 @@ pub(super) async fn check(ctx: &Context, survey: &Survey) -> Result<RecoveryRepo
 }
 
 /// Adopts the volumes of a survey. The failure of one does not affect the others.
-pub(super) async fn adopt(ctx: &Context, mut survey: Survey) -> Result<RecoveryReport> {
+pub(super) async fn adopt(
+    ctx: &Context,
+    who: &Caller,
+    mut survey: Survey,
+) -> Result<RecoveryReport> {
     let mut report = left_out(&survey);
     let mut instances = Vec::new();
     for one in &survey.unknown {
@@ -73,9 +78,9 @@ pub(super) async fn adopt(ctx: &Context, mut survey: Survey) -> Result<RecoveryR
     }
     survey.unlock();
     for (id, one) in instances {
-        let who = Caller::Daemon;
         let source = instance_url(&one.project, &one.name);
-        ctx.events.lifecycle_in(&one.project, "instance-created", source, &who, None);
+        ctx.events.record(Entry::new("instance-recovered", &source, who));
+        ctx.events.lifecycle_only(&one.project, "instance-created", source, who, None);
         let _locked = ctx.jobs.lock([instance_lock(id)]).await;
         // The networks of a running container may have been created again.
         if one.running.is_some()

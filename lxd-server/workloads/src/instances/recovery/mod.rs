@@ -21,6 +21,7 @@ use base::id::VolumeId;
 use host::storage::Pool;
 use host::storage::descriptions::{self, Description};
 use host::storage::volumes::Volume;
+use lxd_member::access::Caller;
 use lxd_member::context::Context;
 use lxd_member::db::tables::instances::Instance;
 use lxd_member::db::tables::volumes::Kind;
@@ -77,7 +78,7 @@ pub async fn known_pools(ctx: &Context) -> Result<Vec<PoolsPost>> {
 }
 
 /// Takes a step of a recovery.
-pub async fn recover(ctx: &Context, request: Recovery) -> Result<RecoveryReport> {
+pub async fn recover(ctx: &Context, who: &Caller, request: Recovery) -> Result<RecoveryReport> {
     let _only = ctx.jobs.lock([RECOVERY]).await;
     // The reads of this member's database replica below must see every acknowledged change.
     ctx.db.read(|_| Ok(())).await?;
@@ -101,7 +102,7 @@ pub async fn recover(ctx: &Context, request: Recovery) -> Result<RecoveryReport>
         pools::adopt(ctx, pool, &survey).await?;
     }
     if unrecorded.is_empty() {
-        return adopt::adopt(ctx, survey).await;
+        return adopt::adopt(ctx, who, survey).await;
     }
 
     drop(survey);
@@ -112,7 +113,7 @@ pub async fn recover(ctx: &Context, request: Recovery) -> Result<RecoveryReport>
         }
     }
 
-    let mut report = adopt::adopt(ctx, survey::take(ctx, &all).await?).await?;
+    let mut report = adopt::adopt(ctx, who, survey::take(ctx, &all).await?).await?;
     report.skipped.extend(skipped);
     Ok(report)
 }

@@ -4,6 +4,7 @@ mod destination;
 mod live;
 mod precopy;
 mod receive;
+mod record;
 mod replica;
 mod restart;
 mod send;
@@ -176,7 +177,7 @@ pub async fn relocate(
         }
 
         let old = old_name(&row.name);
-        ctx.events.lifecycle_in(&project, "instance-renamed", source, &who, Some(old));
+        ctx.events.lifecycle_only(&project, "instance-renamed", source, &who, Some(old));
         Ok(())
     })
 }

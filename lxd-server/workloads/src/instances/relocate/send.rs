@@ -3,7 +3,7 @@
 use super::live::{self, Live};
 use super::replica::Holder;
 use super::restart::{StartMoved, start_moved};
-use super::{Move, destination, precopy, receive};
+use super::{Move, destination, precopy, receive, record};
 use crate::data::claims;
 use crate::data::delete::delete_volumes;
 use crate::data::moves::{Departure, Handover, Location, OldPlace, settle};
@@ -58,6 +58,7 @@ impl Relocation<'_> {
         let Self { instance: id, progress, .. } = self;
         let is_running = Machine::new(&*ctx.runtime, id).is_running();
         let is_live = Box::pin(self.is_live(ctx, &new)).await?;
+        let entries = Box::pin(record::entries(ctx, self, &new)).await?;
 
         let holder = match self.receiver {
             Some(member) if is_live => {
@@ -69,6 +70,7 @@ impl Relocation<'_> {
             None => None,
         };
         Box::pin(self.run_job(ctx, new, holder)).await?;
+        entries.into_iter().for_each(|entry| ctx.events.record(entry));
 
         if is_running {
             live::await_resync(ctx, id, progress).await;

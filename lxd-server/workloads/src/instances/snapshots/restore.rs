@@ -78,13 +78,10 @@ pub(in crate::instances) async fn restore(
             state::start(&ctx, id).await?;
         }
         restored?;
-        ctx.events.lifecycle_in(
-            &project,
-            "instance-restored",
-            instance_url(&project, &name),
-            &who,
-            None,
-        );
+
+        let source = instance_url(&project, &name);
+        let detail = format!("from snapshot {snapshot}");
+        ctx.events.lifecycle_with(&project, "instance-restored", source, &who, detail);
         Ok(())
     })
 }

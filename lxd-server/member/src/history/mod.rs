@@ -3,6 +3,11 @@
 //! In the database, the history would add a replicated write to every change, and miss the changes that need no quorum,
 //! such as the start of an instance.
 
+mod entry;
+
+pub(crate) use entry::names_in;
+pub use entry::{Detailed, Entry, changed, join, list};
+
 use base::limits;
 use parking_lot::Mutex;
 use shared_api::events::Change;
