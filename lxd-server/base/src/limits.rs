@@ -208,12 +208,16 @@ pub const STATE_TIMEOUT: Duration = Duration::from_secs(2);
 pub const FILES_IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Size in bytes of an answer from a virtual machine about a file, including the names in a directory.
 pub const AGENT_ANSWER_BYTES_MAX: u32 = 4 << 20;
-/// Size in bytes at which a member deletes the older half of its history.
+/// Size in bytes at which a member deletes the older entries of its history.
 pub const HISTORY_BYTES_MAX: usize = 4 << 20;
 /// Length in bytes after which the URL, the detail and the error of an entry in the history are cut.
 pub const HISTORY_TEXT_BYTES_MAX: usize = 1000;
 /// Number of changes that may wait to be written to the history. Further ones are not recorded.
 pub const HISTORY_BACKLOG: usize = 10_000;
+/// Number of failed logins that a member records in a minute. Further ones are only counted.
+pub const FAILED_LOGINS_PER_MINUTE: usize = 20;
+/// Number of those that may come from one address.
+pub const FAILED_LOGINS_PER_ADDRESS: usize = 5;
 /// Rounds with a base that a member sends at the same time.
 pub const ROUNDS_MAX: usize = 4;
 /// Rounds without a base and snapshots that a member sends at the same time.

@@ -1,5 +1,6 @@
 //! The event stream. A listener that cannot keep up is disconnected, so that it delays nothing else.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use base::id::MemberId;
@@ -7,12 +8,14 @@ use parking_lot::RwLock;
 use serde_json::{Map, Value};
 use shared_api::events::{Change, Event, Kind, Lifecycle, Logging};
 use shared_api::operations::Operation;
+use shared_api::paths;
 use shared_api::projects::DEFAULT;
 use tokio::sync::broadcast;
 use tracing::field::{Field, Visit};
 use tracing_subscriber::layer;
 
 use crate::access::Caller;
+use crate::error::{self, Error};
 use crate::history::{self, Entry, History};
 use base::{clock, limits};
 
@@ -169,6 +172,26 @@ impl Events {
         if change.location != "none" {
             self.0.history.add(change);
         }
+    }
+
+    /// Records that a `credential`, such as `join token`, was rejected. Errors of this server are no failed logins.
+    pub fn record_failed_login(
+        &self,
+        address: Option<SocketAddr>,
+        credential: &str,
+        error: &Error,
+    ) {
+        let is_rejected =
+            matches!(error.kind, error::Kind::Forbidden | error::Kind::Unauthenticated);
+        let Some(address) = address.filter(|_| is_rejected) else { return };
+        let Some(omitted) = self.0.history.admit_failed_login(address.ip()) else { return };
+
+        let detail = match omitted {
+            0 => credential.to_owned(),
+            _ => format!("{credential}; earlier failed logins without an entry: {omitted}"),
+        };
+        let entry = Entry::new(history::LOGIN_FAILED, paths::SESSIONS, &Caller::unknown(address));
+        self.record(entry.detail(detail).error(&error.message));
     }
 
     /// Publishes the state of an operation. Without a project, it goes to every listener.

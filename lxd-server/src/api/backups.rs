@@ -38,18 +38,36 @@ pub(super) fn routes() -> Router {
         .route(paths::BACKUP_TARGET, put(replace).delete(remove).needs(Action::Administer))
         .route(paths::TARGET_BACKUP, delete(delete_backup).needs(Action::Administer))
         .route(paths::TARGET_PLAN, get(plan).needs(Action::Administer))
-        .route(paths::TARGET_CHECK, post(check_data).needs(Action::Administer).at(Owner::Target))
-        .route(paths::TARGET_PRUNE, post(prune).needs(Action::Administer).at(Owner::Target));
+        .route(
+            paths::TARGET_CHECK,
+            post(check_data)
+                .recorded("offsite-check-requested")
+                .needs(Action::Administer)
+                .at(Owner::Target),
+        )
+        .route(
+            paths::TARGET_PRUNE,
+            post(prune)
+                .recorded("offsite-prune-requested")
+                .needs(Action::Administer)
+                .at(Owner::Target),
+        );
     let owner = Owner::ChosenBy(owner);
     let destination = Owner::ChosenBy(destination);
     Router::new(Scope::Project)
         .hosted()
         .route(paths::TARGET_BACKUPS, get(list_backups).needs(Action::View).spans_projects())
         .route(paths::TARGET_FILES, post(list_files).needs(Action::Operate))
-        .route(paths::TARGET_DOWNLOAD, post(download).needs(Action::Operate))
+        .route(
+            paths::TARGET_DOWNLOAD,
+            post(download).recorded("offsite-download-requested").needs(Action::Operate),
+        )
         // The body names the object, so the use case checks the caller.
         .route(paths::TARGET_BACKUPS, post(create).needs(Action::View).at(owner))
-        .route(paths::TARGET_TEST, post(test).needs(Action::Operate).at(owner))
+        .route(
+            paths::TARGET_TEST,
+            post(test).recorded("offsite-test-requested").needs(Action::Operate).at(owner),
+        )
         .route(paths::TARGET_RESTORE, post(restore).needs(Action::Operate).at(destination))
         .merge(server)
 }

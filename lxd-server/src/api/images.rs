@@ -52,7 +52,10 @@ pub(super) fn routes() -> Router {
         .route(paths::IMAGE, put(update).patch(update).needs(Action::Edit))
         .route(paths::IMAGE, routing::delete(delete).needs(Action::Delete))
         .route(paths::IMAGE_EXPORT, get(export).needs(Action::Discover))
-        .route(paths::IMAGE_REFRESH, post(refresh).needs(Action::Edit))
+        .route(
+            paths::IMAGE_REFRESH,
+            post(refresh).recorded("image-refresh-requested").needs(Action::Edit),
+        )
         .route(paths::IMAGE_SECRET, post(create_secret).needs(Action::ViewSecrets))
         .merge(internal)
         .merge(aliases::routes())

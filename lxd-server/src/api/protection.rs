@@ -24,10 +24,16 @@ use lxd_workloads::replicas::{labels, lease, mirror, retention, stranded};
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {
-    let keep_running = post(keep_running).needs(Action::Administer).at(Owner::Target);
+    let keep_running = post(keep_running)
+        .recorded("keep-running-requested")
+        .needs(Action::Administer)
+        .at(Owner::Target);
     let server = Router::new(Scope::Server)
         .route(paths::PROTECTION_FAILOVER, get(dry_run).needs(Action::Observe))
-        .route(paths::PROTECTION_FAILOVER, post(fail_over).needs(Action::Administer))
+        .route(
+            paths::PROTECTION_FAILOVER,
+            post(fail_over).recorded("failover-requested").needs(Action::Administer),
+        )
         .route(paths::PROTECTION_KEEP_RUNNING, keep_running)
         .route(paths::PROTECTION_RESUME, post(resume).needs(Action::Administer))
         .route(paths::PROTECTION_SUSPEND, post(suspend).needs(Action::Administer))

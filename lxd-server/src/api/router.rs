@@ -17,6 +17,7 @@ use super::{
     placement_groups, policies, profiles, projects, protection, resources, server, storage_pools,
     storage_volumes, usage, warnings, zones,
 };
+use crate::http::audit;
 use crate::http::authentication::{self, Authenticator};
 use crate::http::chain::{self, Chain};
 use crate::http::routing::{self, Rule, Scope};
@@ -125,6 +126,7 @@ fn routes(ctx: Context) -> Router {
         .layer(middleware::from_fn(stale_reads::allow))
         .layer(middleware::from_fn_with_state(ctx.clone(), owner::dispatch))
         .layer(middleware::from_fn_with_state(ctx.clone(), owner::reject_on_witness))
+        .layer(middleware::from_fn_with_state(ctx.clone(), audit::record))
         .layer(middleware::from_fn(job_steps::join))
         .layer(middleware::from_fn_with_state(Arc::<slots::Slots>::default(), slots::limit))
         .layer(middleware::from_fn(detach_writes::detach))

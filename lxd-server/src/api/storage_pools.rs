@@ -32,7 +32,13 @@ pub(super) fn routes() -> Router {
         .route(paths::STORAGE_POOL, change.needs(Action::Edit))
         .route(paths::STORAGE_POOL, routing::delete(delete).needs(Action::Delete))
         .route(paths::STORAGE_POOL_RESOURCES, get(resources).needs(Action::View).at(Owner::Target))
-        .route(paths::STORAGE_POOL_DISK, post(replace_disk).needs(Action::Edit).at(Owner::Target))
+        .route(
+            paths::STORAGE_POOL_DISK,
+            post(replace_disk)
+                .recorded("storage-pool-disk-requested")
+                .needs(Action::Edit)
+                .at(Owner::Target),
+        )
         .merge(internal)
 }
 

@@ -10,9 +10,9 @@ use axum::middleware::Next;
 use axum::response::Response;
 use shared_api::events::Requestor;
 
-use super::authorization;
 use super::bearer::{self, SESSION_COOKIE};
 use super::routing::{Rule, Rules};
+use super::{audit, authorization};
 use base::limits;
 use lxd_control::auth::oidc::{self, Settings};
 use lxd_control::auth::principals::{self, Freshness, trust_list_age};
@@ -72,6 +72,9 @@ pub(crate) async fn identify(
     let age_max = trust_list_age_max(&parts.method, rule);
     let caller = match caller(&state, peer, age_max, &parts.headers).await {
         Err(error) if error.kind == error::Kind::Unauthenticated => {
+            if let Peer::Tls { address, .. } = peer {
+                state.ctx.events.record_failed_login(Some(*address), "bearer token", &error);
+            }
             return Ok(bearer::challenge(error, Settings::current(&state.ctx).await?));
         }
         caller => caller?,
@@ -83,7 +86,10 @@ pub(crate) async fn identify(
         trust();
     }
     if let Some(rule) = rule {
-        authorization::admit(&state.ctx, &caller, rule, &mut parts).await?;
+        let admitted = authorization::admit(&state.ctx, &caller, rule, &mut parts).await;
+        admitted.inspect_err(|error| {
+            audit::record_rejection(&state.ctx, &caller, rule, &parts, error)
+        })?;
         parts.extensions.insert(rule);
     }
     parts.extensions.insert(caller);

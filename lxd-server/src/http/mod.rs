@@ -1,5 +1,6 @@
 //! The HTTP server without the handlers: authentication, extractors, responses and middleware.
 
+pub(crate) mod audit;
 pub(crate) mod authentication;
 pub(crate) mod authorization;
 pub(crate) mod bearer;

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use axum::extract::Request;
 use axum::handler::Handler;
 use axum::http::Method;
+use axum::middleware::map_response;
 use axum::response::Response;
 use axum::routing::{MethodFilter, MethodRouter};
 use futures::future::BoxFuture;
@@ -52,6 +53,10 @@ pub struct Rule {
     /// Whether `?all-projects=` replaces the project of the scope.
     pub(crate) spans_projects: bool,
 }
+
+/// The action with which the history records a request. The responses of some routes have it as an extension.
+#[derive(Clone, Copy)]
+pub(crate) struct Recorded(pub(crate) &'static str);
 
 /// The rules of all routes by path.
 #[derive(Default)]
@@ -201,6 +206,13 @@ pub(crate) struct Handlers {
 }
 
 impl Handlers {
+    /// Declares the action with which the history records successful requests that cause no lifecycle event.
+    pub(crate) fn recorded(self, action: &'static str) -> Self {
+        let mark =
+            move |response: Response| async move { (axum::Extension(Recorded(action)), response) };
+        Self { router: self.router.layer(map_response(mark)), ..self }
+    }
+
     /// Declares the action that callers must be allowed to take in the scope of the route.
     pub(crate) fn needs(self, action: Action) -> Endpoint {
         Endpoint {

@@ -14,6 +14,7 @@ use crate::table::{self, ListArguments, Rows};
     missing until they return.\n\n\
     Examples:\n  \
     lxc cluster history --search profiles/default\n  \
+    lxc cluster history --search failed\n  \
     lxc cluster history --search deleted --limit 500"
 )]
 pub(crate) struct Arguments {
@@ -68,6 +69,7 @@ fn user(requestor: &Requestor, trusted: &[Certificate]) -> String {
     let listed = trusted.iter().find(|one| one.fingerprint.to_string() == *username);
     match identity.or(listed.map(|one| &one.name)) {
         Some(name) => format!("{name} ({username:.12}) at {address}"),
+        None if username.is_empty() => format!("unknown at {address}"),
         None => format!("{username:.12} at {address}"),
     }
 }

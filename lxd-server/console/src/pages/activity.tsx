@@ -20,6 +20,8 @@ import { Busy, Empty, Loaded } from "../ui/status";
 import { Table } from "../ui/table";
 
 const HISTORY_LIMIT = 1000;
+/** The sources of changes that name no object. */
+const UNNAMED = ["/1.0/auth/login-links", "/1.0/auth/sessions"];
 
 export function ActivityPage(): JSX.Element {
   return (
@@ -160,8 +162,7 @@ function useHistory(limit: number): Result<History> {
 function summaryOf({ action, source }: Change): JSX.Element {
   return (
     <span>
-      {sentence(action)}{" "}
-      {source !== "/1.0/auth/login-links" && <strong>{objectName(source)}</strong>}
+      {sentence(action)} {!UNNAMED.includes(source) && <strong>{objectName(source)}</strong>}
     </span>
   );
 }
@@ -175,7 +176,7 @@ function keyOf(change: Change): string {
 }
 
 function authorOf({ requestor }: Change): string {
-  return requestor.identity || shortId(requestor.username);
+  return requestor.identity || shortId(requestor.username) || requestor.address;
 }
 
 function titleOf(operation: Operation): string {

@@ -13,6 +13,7 @@ use lxd_member::context::Context;
 use lxd_member::db::Tx;
 use lxd_member::db::tables::auth_tokens::{self, Device, Grantee, Kind, Token};
 use lxd_member::error::{self, Error, Result};
+use lxd_member::history::{Entry, LOGIN_SUCCEEDED, LOGOUT};
 use lxd_resources::model::tokens;
 use serde_json::Map;
 use shared_api::auth::{LoginLink, Session, SessionsPost};
@@ -46,7 +47,20 @@ impl Visitor {
         login: impl Future<Output = Result<T>>,
     ) -> Result<T> {
         let source = self.address.map(|address| address.ip());
-        trust::attempts(ctx).guard(source, credential, Box::pin(login)).await
+        let outcome = trust::attempts(ctx).guard(source, credential, Box::pin(login)).await;
+        outcome.inspect_err(|error| ctx.events.record_failed_login(self.address, credential, error))
+    }
+
+    /// Records the login that has opened the session with this secret, unless the session has ended already.
+    pub(super) async fn record_login(&self, ctx: &Context, secret: &str) {
+        let holder = async {
+            let proof = principals::proof_of(ctx, secret, Freshness::Local).await.ok()??;
+            let principal = principals::look_up(ctx, &proof, Freshness::Local).await.ok()??;
+            Some(Caller::client(proof, principal, self.address?))
+        };
+        if let Some(who) = Box::pin(holder).await {
+            ctx.events.record(Entry::new(LOGIN_SUCCEEDED, paths::SESSIONS, &who));
+        }
     }
 }
 
@@ -91,17 +105,27 @@ pub async fn create_link(ctx: &Context, who: &Caller, identity: &str) -> Result<
 
 /// Opens a session with the secret of a link, or with the tokens of the identity provider.
 pub async fn open(ctx: &Context, visitor: &Visitor, request: &SessionsPost) -> Result<Session> {
-    match (request.secret.as_str(), request.id_token.as_str()) {
+    let session = match (request.secret.as_str(), request.id_token.as_str()) {
         ("", "") => Err(Error::invalid("Provide the secret of a login link, or an ID token")),
         ("", _) => {
             visitor.attempt(ctx, "ID token", oidc::open_session(ctx, visitor, request)).await
         }
         (secret, _) => visitor.attempt(ctx, "login link", redeem(ctx, visitor, secret)).await,
-    }
+    }?;
+
+    visitor.record_login(ctx, &session.token).await;
+    Ok(session)
+}
+
+/// Ends the session of the caller.
+pub async fn log_out(ctx: &Context, who: &Caller) -> Result<()> {
+    close(ctx, who.proof()).await?;
+    ctx.events.record(Entry::new(LOGOUT, paths::SESSIONS, who));
+    Ok(())
 }
 
 /// Ends the session with this proof.
-pub async fn close(ctx: &Context, proof: Option<&Proof>) -> Result<()> {
+async fn close(ctx: &Context, proof: Option<&Proof>) -> Result<()> {
     let no_session = || Error::invalid("The request does not belong to a session");
     let Some(&Proof::Token(id)) = proof else { return Err(no_session()) };
     if state(ctx).memory.remove(id).is_some() {

@@ -88,6 +88,11 @@ impl Caller {
         })
     }
 
+    /// Returns a client of which only the address is known.
+    pub fn unknown(address: SocketAddr) -> Self {
+        Self::Untrusted { address, fingerprint: None }
+    }
+
     /// Returns whether the sender has proven an identity that this server knows.
     pub fn is_authenticated(&self) -> bool {
         match self {

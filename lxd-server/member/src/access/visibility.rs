@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use serde::Deserialize;
 use shared_api::auth::{Entitlement, Right};
 use shared_api::config::Map;
-use shared_api::events::{Change, Event, Kind, Lifecycle};
+use shared_api::events::{Change, Event, Kind, Lifecycle, REQUEST_DENIED};
 use shared_api::instances::{InstanceFull, InstanceSnapshot};
 use shared_api::notifications::HIDDEN;
 use shared_api::operations::{Class, Operation};
@@ -117,6 +117,11 @@ impl Caller {
 
     /// Returns an entry of the history as the caller may see it, if at all.
     pub fn view_of_entry(&self, mut change: Change) -> Option<Change> {
+        // The sender of such a request can name any object, also in the project of another team.
+        if change.action == REQUEST_DENIED && !self.sees_everything() {
+            return None;
+        }
+
         let object = Object::containing(&change.source);
         let is_backup = self.sees_backup(&change.source);
         if !is_backup && !self.sees_changes_of(&object) {

@@ -4,18 +4,30 @@
 //! such as the start of an instance.
 
 mod entry;
+mod logins;
+mod retention;
 
 pub(crate) use entry::names_in;
 pub use entry::{Detailed, Entry, changed, join, list};
 
+use crate::access::{Action, Caller, Entity};
 use base::limits;
+use logins::FailedLogins;
 use parking_lot::Mutex;
 use shared_api::events::Change;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
+use std::net::IpAddr;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use tokio::sync::Notify;
+
+/// The action of a client that has opened a session.
+pub const LOGIN_SUCCEEDED: &str = "login-succeeded";
+/// The action of a client whose credential was rejected.
+pub const LOGIN_FAILED: &str = "login-failed";
+/// The action of a client that has closed its session.
+pub const LOGOUT: &str = "logged-out";
 
 /// The queue and the lock of the file. Methods with a path wait for the disk.
 #[derive(Default)]
@@ -23,17 +35,33 @@ pub struct History {
     queue: Mutex<Vec<Change>>,
     queued: Notify,
     file: Mutex<()>,
+    failed_logins: Mutex<FailedLogins>,
 }
 
 /// Returns whether events with this action are recorded. Work inside instances would displace the changes of the cluster,
-/// and so could untrusted clients with wrong tokens.
+/// and a wrong token is recorded as a failed login.
 pub fn is_recorded(action: &str) -> bool {
     let is_read = action.starts_with("instance-") && action.ends_with("-retrieved");
     let others = ["instance-exec", "instance-file-", "cluster-token-refused"];
     !is_read && !others.iter().any(|prefix| action.starts_with(prefix))
 }
 
+/// Returns whether the failures of a caller's action are recorded. The requests of members are steps of other work, whose
+/// failure is recorded instead.
+pub fn has_failures_of(who: &Caller, action: Action) -> bool {
+    use Action::{AccessConsole, AccessFiles, ConnectSftp, Exec};
+
+    let is_inside = matches!(action, AccessConsole | AccessFiles | ConnectSftp | Exec);
+    let is_client = who.is_authenticated() && !who.may(Action::Join, Entity::Server);
+    is_client && action.is_for_clients() && !is_inside
+}
+
 impl History {
+    /// Counts a failed login. If it may be recorded, returns the number of those that were omitted before it.
+    pub(crate) fn admit_failed_login(&self, address: IpAddr) -> Option<u64> {
+        self.failed_logins.lock().admit(address)
+    }
+
     /// Queues a change.
     pub fn add(&self, change: Change) {
         let mut queue = self.queue.lock();
@@ -81,17 +109,12 @@ impl History {
     }
 }
 
-/// Keeps the latest changes, up to half of the limit.
+/// Deletes the older entries.
 fn shorten(path: &Path) -> io::Result<()> {
     let text = fs::read(path)?;
-    let mut lines: Vec<_> = lines(&text).collect();
-    // Lines begin with their time. The changes of removed members were appended later.
-    lines.sort_unstable();
-    let text = lines.join(&b'\n');
     let new = path.with_extension("new");
     let mut file = private().truncate(true).open(&new)?;
-    let latest = &text[text.len().saturating_sub(limits::HISTORY_BYTES_MAX / 2)..];
-    file.write_all(latest.splitn(2, |byte| *byte == b'\n').nth(1).unwrap_or_default())?;
+    file.write_all(&retention::latest(lines(&text)).join(&b'\n'))?;
     file.sync_data()?;
     fs::rename(new, path)
 }

@@ -6,10 +6,14 @@ use futures::FutureExt;
 use serde_json::Value;
 use shared_api::backups::WARNINGS;
 use shared_api::operations::StatusCode;
+use shared_api::paths;
+use shared_api::projects::DEFAULT;
 
 use super::{Entry, Metadata};
+use crate::access::{Caller, Object};
 use crate::error::{Error, Result};
 use crate::events::Events;
+use crate::history;
 use base::clock;
 
 /// A handle with which the work reports its progress and notices its cancellation.
@@ -112,6 +116,26 @@ impl Progress {
         self.publish();
     }
 
+    /// Records the failure of the work in the history.
+    fn record_failure(&self, error: &Error) {
+        let permit = self.entry.permit.as_deref();
+        if permit.is_some_and(|permit| !history::has_failures_of(&permit.who, permit.action)) {
+            return;
+        }
+
+        let operation = self.entry.state.borrow().clone();
+        let instances = operation.resources.unwrap_or_default().remove("instances").flatten();
+        let source = match (instances.as_deref(), permit, &self.entry.project) {
+            (Some([instance]), ..) => instance.clone(),
+            (_, Some(permit), _) => url(&permit.object),
+            (_, None, Some(project)) => paths::project(project),
+            (_, None, None) => paths::API.to_owned(),
+        };
+        let who = permit.map_or(&Caller::Daemon, |permit| &permit.who);
+        let entry = history::Entry::new("operation-failed", source, who);
+        self.events.record(entry.detail(operation.description).error(&error.message));
+    }
+
     fn publish(&self) {
         let operation = self.entry.state.borrow().clone();
         self.events.operation(&operation, self.entry.project.as_deref());
@@ -131,8 +155,19 @@ where
             if std::error::Error::source(&error).is_some() {
                 tracing::error!("Operation failed: {}", error.chain());
             }
+            progress.record_failure(&error);
             progress.end(StatusCode::Failure, error.message);
         }
+    }
+}
+
+/// Returns the URL of an object or its collection in the form of lifecycle events, which omit the default project.
+fn url(object: &Object) -> String {
+    let project = if object.project == DEFAULT { "" } else { &object.project };
+    match object.name.as_str() {
+        "" if project.is_empty() => object.kind.collection().to_owned(),
+        "" => paths::with_query(object.kind.collection(), &[("project", project)]),
+        _ => Object { project: project.to_owned(), ..object.clone() }.url(),
     }
 }
 

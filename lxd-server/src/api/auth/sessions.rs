@@ -45,7 +45,7 @@ async fn open(
 }
 
 async fn close(who: Caller, State(ctx): State<Context>) -> Result<Empty> {
-    sessions::close(&ctx, who.proof()).await.map(|()| Empty)
+    sessions::log_out(&ctx, &who).await.map(|()| Empty)
 }
 
 async fn list(who: Caller, State(ctx): State<Context>, query: Query) -> Result<Response> {

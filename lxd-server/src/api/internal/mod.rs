@@ -36,7 +36,10 @@ pub(super) fn routes() -> Router {
         .route(paths::INTERNAL_RECOVER, recovery.needs(Action::Control))
         .route(paths::INTERNAL_REQUEST, get(requests::get).needs(Action::Coordinate))
         .route(paths::INTERNAL_SHUTDOWN, put(shutdown::put).needs(Action::Control))
-        .route(paths::INTERNAL_SQL, get(sql::get).post(sql::post).needs(Action::Control))
+        .route(
+            paths::INTERNAL_SQL,
+            get(sql::get).post(sql::post).recorded("sql-executed").needs(Action::Control),
+        )
         .route(paths::INTERNAL_STREAM, stream.needs(Action::Coordinate))
         .merge(cluster::routes());
     #[cfg(debug_assertions)]

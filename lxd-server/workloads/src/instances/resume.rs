@@ -212,6 +212,9 @@ pub async fn start_unattended(ctx: &Context, one: &Expanded) -> bool {
         _ => {
             if outages::record(ctx, id, Cause::FailedStart(error.chain())) {
                 report(one, &error);
+
+                let entry = Entry::new("operation-failed", source, &Caller::Daemon);
+                ctx.events.record(entry.detail("Starting instance").error(&error.message));
             }
             if !can_start(ctx, one).await {
                 outages::skip_delay(ctx, id);

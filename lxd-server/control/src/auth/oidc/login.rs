@@ -42,7 +42,10 @@ pub async fn accept_access_token(
     let now = clock::now();
     let end = claims.check(settings, Purpose::Access, now)?.min(settings.session_end(now));
     let login = Login::new(ctx, settings, claims, token).await?;
-    login.store(ctx, visitor, Kind::OidcSession, token, end).await
+    login.store(ctx, visitor, Kind::OidcSession, token, end).await?;
+
+    visitor.record_login(ctx, token).await;
+    Ok(())
 }
 
 /// Opens a session for a client that has completed the device flow.

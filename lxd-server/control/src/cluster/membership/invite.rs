@@ -256,6 +256,10 @@ fn report_token_use(ctx: &Context, name: &str, rejection: Option<&Error>, caller
         None => tracing::info!(name, address, "A server was admitted with a join token"),
     }
 
+    if let Some(error) = rejection {
+        ctx.events.record_failed_login(caller.address(), "join token", error);
+    }
+
     let context = text.map(|text| Map::from_iter([("reason".to_owned(), text.into())]));
     ctx.events.lifecycle(action, paths::cluster_member(name), caller, context);
 }

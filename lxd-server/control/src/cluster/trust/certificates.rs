@@ -347,7 +347,10 @@ async fn credential(
     let source = caller.address().map(|address| address.ip());
     match shared::state(ctx).attempts.verify(&hash, &request.password, source).await? {
         true => Ok(Presented::Join(Credential::Password)),
-        false => Err(not_authorized()),
+        false => {
+            ctx.events.record_failed_login(caller.address(), "trust password", &not_authorized());
+            Err(not_authorized())
+        }
     }
 }
 

@@ -121,7 +121,9 @@ pub async fn redeem(
 
     let attempts = super::attempts(ctx);
     let source = caller.address().map(|address| address.ip());
-    let redeemed = attempts.guard(source, "client token", write).await?;
+    let redeemed = attempts.guard(source, "client token", write).await.inspect_err(|error| {
+        ctx.events.record_failed_login(caller.address(), "client token", error);
+    })?;
 
     let (action, url) = match redeemed.value {
         Redeemed::Identity => {
