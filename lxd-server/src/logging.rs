@@ -3,6 +3,7 @@
 use lxd_commands::args::Global;
 use lxd_member::error::{ErrorContext, Result};
 use lxd_member::events::Events;
+use lxd_member::history;
 use shared_api::terminal::escape;
 use std::fs::OpenOptions;
 use std::io::{self, Write};
@@ -64,6 +65,7 @@ fn shown(global: &Global) -> Targets {
         // Without the events of the cluster, an outage cannot be understood afterwards.
         .with_target("lxd_control::cluster", level.max(LevelFilter::INFO))
         .with_target("lxd_control::cluster::server_config", level)
+        .with_target(history::LOG_TARGET, LevelFilter::INFO)
         .with_target("replicated_sqlite", level)
 }
 
@@ -84,6 +86,7 @@ mod tests {
         let global = Global { group: None, logfile: None, debug: false, verbose: false };
         let shown = shown(&global);
         assert!(shown.would_enable("lxd_control::cluster::changes", &Level::INFO));
+        assert!(shown.would_enable(history::LOG_TARGET, &Level::INFO));
         assert!(!shown.would_enable("lxd_server::daemon", &Level::INFO));
         assert!(shown.would_enable("host::network", &Level::WARN));
     }

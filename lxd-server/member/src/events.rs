@@ -166,9 +166,10 @@ impl Events {
         self.publish(Kind::Lifecycle, event, project.to_owned());
     }
 
-    /// Adds an entry to the history, without an event.
+    /// Logs an entry, and adds it to the history if this server is a member of a cluster.
     pub fn record(&self, entry: Entry) {
         let change = Change { timestamp: clock::now(), location: self.location(), ..entry.0 };
+        history::log(&change);
         if change.location != "none" {
             self.0.history.add(change);
         }

@@ -37,6 +37,9 @@ fn any_member_reports_on_all_members() -> Result<()> {
     Daemon::start_ready(last)?;
     let complete = wait_for(second, history, ",node4,tls/laptop (")?;
     ensure!(complete.ends_with(",node1,root,profile-deleted,/1.0/profiles/p,\n"), "{complete}");
+    let log = tests::daemon::log(first);
+    let line = r#"INFO Audit action="profile-deleted" source="/1.0/profiles/p" user="root""#;
+    ensure!(log.contains(line), "{log}");
 
     second.lxc(&["cluster", "remove", "node4"])?;
     ensure!(first.sh(history)? == complete, "the changes of the removed member are kept");

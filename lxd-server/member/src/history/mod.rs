@@ -22,6 +22,9 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use tokio::sync::Notify;
 
+/// The target of the messages with which the entries are logged.
+pub const LOG_TARGET: &str = "history";
+
 /// The action of a client that has opened a session.
 pub const LOGIN_SUCCEEDED: &str = "login-succeeded";
 /// The action of a client whose credential was rejected.
@@ -54,6 +57,25 @@ pub fn has_failures_of(who: &Caller, action: Action) -> bool {
     let is_inside = matches!(action, AccessConsole | AccessFiles | ConnectSftp | Exec);
     let is_client = who.is_authenticated() && !who.may(Action::Join, Entity::Server);
     is_client && action.is_for_clients() && !is_inside
+}
+
+/// Writes an entry to the daemon's log. The values are quoted there, so that a client cannot forge lines.
+pub(crate) fn log(change: &Change) {
+    fn given(text: &str) -> Option<&str> {
+        Some(text).filter(|text| !text.is_empty())
+    }
+
+    tracing::info!(
+        target: LOG_TARGET,
+        action = change.action.as_str(),
+        source = change.source.as_str(),
+        user = given(&change.requestor.username),
+        identity = given(&change.requestor.identity),
+        address = change.requestor.address.as_str(),
+        detail = given(&change.detail),
+        error = given(&change.error),
+        "Audit"
+    );
 }
 
 impl History {
