@@ -88,6 +88,7 @@ pub async fn create(ctx: &Context, who: &Caller, request: ProjectsPost) -> Resul
     });
     write.await?;
 
+    update_history(ctx, &new.name).await;
     ctx.events.lifecycle_in(&new.name, "project-created", paths::project(&new.name), who, None);
     Ok(())
 }
@@ -170,6 +171,7 @@ pub async fn rename(ctx: &Context, who: &Caller, old: &str, new: &str) -> Result
         NewOperation { description: "Renaming project".to_owned(), ..NewOperation::default() };
     let operation = ctx.operations.spawn(task, |_| async { Ok(()) })?;
 
+    update_history(ctx, new).await;
     ctx.events.lifecycle_in(new, "project-renamed", paths::project(new), who, Some(old_name(old)));
     Ok(operation)
 }
@@ -194,6 +196,13 @@ pub async fn delete(ctx: &Context, who: &Caller, name: &str) -> Result<()> {
 
     ctx.events.lifecycle_in(name, "project-deleted", paths::project(name), who, None);
     Ok(())
+}
+
+/// Gives the history the id for a new name, because its task may only learn that after the next entry.
+async fn update_history(ctx: &Context, name: &str) {
+    if let Ok(Some(id)) = ctx.db.read_local(|tx| projects::id(tx, name)).await {
+        ctx.events.history().add_project(name, id);
+    }
 }
 
 fn merge(mut present: ProjectPut, patch: Patch) -> ProjectPut {

@@ -1,15 +1,20 @@
 //! The history of the cluster. Each member records its own changes, and a request merges them.
 
+use futures::FutureExt;
 use futures::future::join_all;
 use lxd_member::access::Caller;
 use lxd_member::context::Context;
+use lxd_member::db::Changes;
 use lxd_member::db::tables::members::{self, State};
+use lxd_member::db::tables::projects;
 use lxd_member::error::{ErrorContext, Result};
-use lxd_member::history;
+use lxd_member::history::{self, ProjectIds, Record};
 use lxd_member::peers::lookup::{self, OtherMember};
 use lxd_member::tasks::{LastRun, Task};
 use shared_api::events::{Change, History};
 use shared_api::paths;
+use shared_api::projects::DEFAULT;
+use std::collections::HashMap;
 use std::io;
 use std::path::Path;
 use std::time::Duration;
@@ -26,31 +31,73 @@ pub struct Selection<'a> {
     pub limit: usize,
 }
 
+impl Selection<'_> {
+    const ALL: Self = Self { search: "", limit: usize::MAX };
+}
+
 /// Returns the changes that a caller may see, of all members that respond. It needs no quorum.
 pub async fn of_cluster(ctx: &Context, who: &Caller, wanted: Selection<'_>) -> Result<History> {
     lxd_resources::model::member::require_clustered(ctx)?;
-    // The limit applies to the visible changes.
-    let limit = if who.sees_everything() { wanted.limit } else { usize::MAX };
-    let selection = Selection { limit, ..wanted };
+    // The selection applies to the visible changes.
+    let selection = if who.sees_everything() { wanted } else { Selection::ALL };
 
-    let mut changes = own(ctx, selection).await?;
+    let mut records = own(ctx, selection).await?;
     let mut missing = ctx.db.read_local(members::list).await?;
     missing.retain(|member| member.id != ctx.node.id() && member.state != State::Joining);
     let others = lookup::answering(ctx).await?;
     let answers = join_all(others.iter().map(|member| ask(ctx, member, selection))).await;
     for (member, answer) in others.iter().zip(answers) {
         let Some(answer) = answer else { continue };
-        changes.extend(answer);
+        records.extend(answer);
         missing.retain(|other| other.id != member.id);
     }
-    let missing = missing.into_iter().map(|member| member.name).collect();
-    let changes = changes.into_iter().filter_map(|change| who.view_of_entry(change)).collect();
-    Ok(History { changes: select(changes, wanted), missing })
+
+    let ids = project_ids(ctx).await?;
+    let names: HashMap<_, _> = ids.iter().map(|(name, id)| (*id, name.clone())).collect();
+    // A missing member may know that a name has passed to another project.
+    if missing.is_empty() {
+        history::infer_projects(&mut records, ids);
+    }
+
+    let visible = records.into_iter().filter_map(|record| {
+        let project = match record.project() {
+            Some(_) => record.project_id.and_then(|id| names.get(&id)).map(String::as_str),
+            None => Some(DEFAULT),
+        };
+        Some(Record { change: who.view_of_entry(record.change, project)?, project_id: None })
+    });
+    let changes = select(visible.collect(), wanted).into_iter().map(|one| one.change).collect();
+    Ok(History { changes, missing: missing.into_iter().map(|member| member.name).collect() })
 }
 
 /// Returns the changes that this member has recorded.
-pub async fn own(ctx: &Context, selection: Selection<'_>) -> Result<Vec<Change>> {
+pub async fn own(ctx: &Context, selection: Selection<'_>) -> Result<Vec<Record>> {
     Ok(select(with_file(ctx, history::History::read).await?, selection))
+}
+
+/// The task that provides the ids of projects, because a change is recorded without waiting for the database.
+pub struct Projects(Changes);
+
+impl Projects {
+    pub fn new(ctx: &Context) -> Self {
+        Self(ctx.db.changes())
+    }
+}
+
+impl Task<Context> for Projects {
+    const RETRY: Option<Duration> = Some(Duration::from_secs(1));
+
+    async fn run(&mut self, ctx: &Context) -> Result<()> {
+        let ids = self.0.follow(project_ids(ctx).boxed()).await.inspect_err(|error| {
+            tracing::warn!("The history lacks the ids of projects: {}", error.chain());
+        })?;
+        ctx.events.history().set_projects(ids);
+        Ok(())
+    }
+
+    async fn wake_up(&mut self, _: &Context, _: LastRun) {
+        self.0.next().await;
+    }
 }
 
 /// The task that writes the queued changes.
@@ -70,14 +117,14 @@ impl Task<Context> for Recorder {
 }
 
 /// Writes these changes and the queued ones. A failure is only logged, because the changes were made.
-pub async fn write(ctx: &Context, changes: Vec<Change>) {
+pub async fn write(ctx: &Context, changes: Vec<Record>) {
     let _ = append(ctx, changes).await;
 }
 
 /// Returns all changes of a member that is about to be removed, if it responds.
-pub(super) async fn of_leaving(ctx: &Context, name: &str) -> Option<Vec<Change>> {
+pub(super) async fn of_leaving(ctx: &Context, name: &str) -> Option<Vec<Record>> {
     let member = lookup::by_name(ctx, name).await.ok()??;
-    ask(ctx, &member, Selection { search: "", limit: usize::MAX }).await
+    ask(ctx, &member, Selection::ALL).await
 }
 
 /// Deletes the history of a server that leaves its cluster.
@@ -87,22 +134,28 @@ pub(super) async fn clear(ctx: &Context) {
     }
 }
 
-async fn append(ctx: &Context, changes: Vec<Change>) -> Result<()> {
+async fn append(ctx: &Context, changes: Vec<Record>) -> Result<()> {
     let written = with_file(ctx, |history, path| history.write(path, changes)).await;
     written.inspect_err(|error| tracing::warn!("Changes were not recorded: {}", error.chain()))
 }
 
-async fn ask(ctx: &Context, member: &OtherMember, selection: Selection<'_>) -> Option<Vec<Change>> {
+async fn ask(ctx: &Context, member: &OtherMember, selection: Selection<'_>) -> Option<Vec<Record>> {
     let query = [("search", selection.search), ("limit", &selection.limit.to_string())];
     lookup::ask(ctx, member, &paths::with_query(paths::INTERNAL_CLUSTER_HISTORY, &query)).await
 }
 
-fn select(mut changes: Vec<Change>, Selection { search, limit }: Selection<'_>) -> Vec<Change> {
-    changes.retain(|Change { action, source, detail, requestor, .. }| {
+async fn project_ids(ctx: &Context) -> Result<ProjectIds> {
+    let all = ctx.db.read_local(projects::list).await?;
+    Ok(all.into_iter().map(|project| (project.name, project.id)).collect())
+}
+
+fn select(mut records: Vec<Record>, Selection { search, limit }: Selection<'_>) -> Vec<Record> {
+    records.retain(|record| {
+        let Change { action, source, detail, requestor, .. } = &record.change;
         [action, source, detail, &requestor.identity].iter().any(|text| text.contains(search))
     });
-    changes.sort_by_key(|change| change.timestamp);
-    changes.split_off(changes.len().saturating_sub(limit))
+    records.sort_by_key(|record| record.change.timestamp);
+    records.split_off(records.len().saturating_sub(limit))
 }
 
 async fn with_file<T: Send + 'static>(

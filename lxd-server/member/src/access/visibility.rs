@@ -9,7 +9,7 @@ use shared_api::events::{Change, Event, Kind, Lifecycle, REQUEST_DENIED};
 use shared_api::instances::{InstanceFull, InstanceSnapshot};
 use shared_api::notifications::HIDDEN;
 use shared_api::operations::{Class, Operation};
-use shared_api::paths::{BACKUP_TARGETS, unescape};
+use shared_api::paths::BACKUP_TARGETS;
 use shared_api::projects::DEFAULT;
 
 use super::{Action, Caller, Entity, EntityType, Object};
@@ -115,15 +115,23 @@ impl Caller {
         self.may(Action::ViewOperations, container).then_some(operation)
     }
 
-    /// Returns an entry of the history as the caller may see it, if at all.
-    pub fn view_of_entry(&self, mut change: Change) -> Option<Change> {
-        // The sender of such a request can name any object, also in the project of another team.
-        if change.action == REQUEST_DENIED && !self.sees_everything() {
+    /// Returns an entry of the history as the caller may see it, if at all. `project` is the present name of its
+    /// project, or `None` if that no longer exists.
+    pub fn view_of_entry(&self, mut change: Change, project: Option<&str>) -> Option<Change> {
+        // The sender of a denied request can name any object, also in the project of another team.
+        if (project.is_none() || change.action == REQUEST_DENIED) && !self.sees_everything() {
             return None;
         }
 
-        let object = Object::containing(&change.source);
-        let is_backup = self.sees_backup(&change.source);
+        let project = project.unwrap_or(DEFAULT);
+        let mut object = Object::containing(&change.source);
+        match object.kind {
+            EntityType::Project if !object.name.is_empty() => project.clone_into(&mut object.name),
+            kind if kind.is_in_project() => project.clone_into(&mut object.project),
+            _ => {}
+        }
+
+        let is_backup = self.sees_backup(&change.source, project);
         if !is_backup && !self.sees_changes_of(&object) {
             return None;
         }
@@ -187,7 +195,7 @@ impl Caller {
         }
         let is_followed =
             project != DEFAULT && self.may(Action::ViewEvents, Entity::Project(project));
-        let is_visible = self.sees_changes_of(&object) || self.sees_backup(&change.source);
+        let is_visible = self.sees_changes_of(&object) || self.sees_backup(&change.source, project);
         (is_followed || is_visible).then_some(change)
     }
 
@@ -198,13 +206,9 @@ impl Caller {
     }
 
     /// Returns whether a source is an off-site backup of a project whose events or backups the caller may see.
-    fn sees_backup(&self, source: &str) -> bool {
-        let named =
-            source.strip_prefix(BACKUP_TARGETS).and_then(|rest| rest.split_once("?project="));
-        let Some((_, project)) = named else { return false };
-
-        let project = unescape(project);
-        self.may(Action::ViewEvents, Entity::Project(&project)) || self.sees(&project)
+    fn sees_backup(&self, source: &str, project: &str) -> bool {
+        let is_backup = source.starts_with(BACKUP_TARGETS) && source.contains("?project=");
+        is_backup && (self.may(Action::ViewEvents, Entity::Project(project)) || self.sees(project))
     }
 }
 

@@ -5,12 +5,15 @@
 
 mod entry;
 mod logins;
+mod projects;
 mod retention;
 
 pub(crate) use entry::names_in;
 pub use entry::{Detailed, Entry, changed, join, list};
+pub use projects::{ProjectIds, Record, infer_projects};
 
 use crate::access::{Action, Caller, Entity};
+use base::id::ProjectId;
 use base::limits;
 use logins::FailedLogins;
 use parking_lot::Mutex;
@@ -35,9 +38,10 @@ pub const LOGOUT: &str = "logged-out";
 /// The queue and the lock of the file. Methods with a path wait for the disk.
 #[derive(Default)]
 pub struct History {
-    queue: Mutex<Vec<Change>>,
+    queue: Mutex<Vec<Record>>,
     queued: Notify,
     file: Mutex<()>,
+    projects: Mutex<ProjectIds>,
     failed_logins: Mutex<FailedLogins>,
 }
 
@@ -84,11 +88,24 @@ impl History {
         self.failed_logins.lock().admit(address)
     }
 
+    /// Replaces the projects to which new changes belong.
+    pub fn set_projects(&self, projects: ProjectIds) {
+        *self.projects.lock() = projects;
+    }
+
+    /// Adds a project to which new changes can belong.
+    pub fn add_project(&self, name: &str, id: ProjectId) {
+        self.projects.lock().insert(name.to_owned(), id);
+    }
+
     /// Queues a change.
     pub fn add(&self, change: Change) {
+        let record = Record::new(change, &self.projects.lock());
         let mut queue = self.queue.lock();
-        if queue.len() < limits::HISTORY_BACKLOG {
-            queue.push(change);
+        // A flood of failures leaves room for changes.
+        let share = if record.change.error.is_empty() { 1 } else { 2 };
+        if queue.len() < limits::HISTORY_BACKLOG / share {
+            queue.push(record);
         }
         self.queued.notify_one();
     }
@@ -99,7 +116,7 @@ impl History {
     }
 
     /// Appends these changes and the queued ones to the file.
-    pub fn write(&self, path: &Path, mut changes: Vec<Change>) -> io::Result<()> {
+    pub fn write(&self, path: &Path, mut changes: Vec<Record>) -> io::Result<()> {
         let _locked = self.file.lock();
         changes.append(&mut self.queue.lock());
         let mut text = Vec::new();
@@ -115,7 +132,7 @@ impl History {
     }
 
     /// Returns all changes, including the queued ones.
-    pub fn read(&self, path: &Path) -> io::Result<Vec<Change>> {
+    pub fn read(&self, path: &Path) -> io::Result<Vec<Record>> {
         let _locked = self.file.lock();
         let text = if path.exists() { fs::read(path)? } else { Vec::new() };
         let mut changes: Vec<_> = lines(&text).flat_map(serde_json::from_slice).collect();
@@ -164,14 +181,17 @@ mod tests {
             source: "x".repeat(limits::HISTORY_BYTES_MAX / 7),
             ..Change::default()
         };
+        let record = |second| Record { change: change(second), project_id: None };
         let seconds = || {
-            Vec::from_iter(history.read(&path).unwrap().iter().map(|one| one.timestamp.as_second()))
+            Vec::from_iter(
+                history.read(&path).unwrap().iter().map(|one| one.change.timestamp.as_second()),
+            )
         };
         fs::write(&path, r#"{"timestamp":"19"#).unwrap();
-        history.write(&path, vec![change(8)]).unwrap();
+        history.write(&path, vec![record(8)]).unwrap();
         history.add(change(9));
         assert_eq!(seconds(), [8, 9]);
-        history.write(&path, (1..8).map(change).collect()).unwrap();
+        history.write(&path, (1..8).map(record).collect()).unwrap();
         assert_eq!(seconds(), [7, 8, 9]);
     }
 }

@@ -8,7 +8,8 @@ use lxd_control::cluster::history::{self, Selection};
 use lxd_member::access::{Action, Caller};
 use lxd_member::context::Context;
 use lxd_member::error::{Error, Result};
-use shared_api::events::{Change, History};
+use lxd_member::history::Record;
+use shared_api::events::History;
 use shared_api::paths;
 
 pub(super) fn routes() -> Router {
@@ -25,7 +26,7 @@ async fn of_cluster(
     history::of_cluster(&ctx, &who, selection(&query)?).await.map(Sync)
 }
 
-async fn own(State(ctx): State<Context>, query: Query) -> Result<Sync<Vec<Change>>> {
+async fn own(State(ctx): State<Context>, query: Query) -> Result<Sync<Vec<Record>>> {
     history::own(&ctx, selection(&query)?).await.map(Sync)
 }
 
