@@ -18,6 +18,9 @@ use crate::operations::StatusCode;
 pub use instance_type::InvalidType;
 pub use kind::{InstanceKind, InvalidKind};
 
+/// The file in the logs of an instance that has its last run before an automatic restart.
+pub const CRASH_LOG: &str = "crash.log";
+
 /// The time of events that have never happened: `0001-01-01T00:00:00Z`.
 pub const NEVER: Timestamp = Timestamp::constant(-62_135_596_800, 0);
 

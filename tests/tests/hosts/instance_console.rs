@@ -42,6 +42,31 @@ fn a_console_does_not_open_after_its_instance_has_left_the_project() -> Result<(
 }
 
 #[test]
+fn the_output_of_a_crash_survives_an_automatic_restart() -> Result<()> {
+    let rack = Rack::new("crash-log", Flavour::Ours, 1)?;
+    let _cluster = Cluster::form(&rack)?;
+    rack.serve_images()?;
+    let host = &rack.hosts[0];
+    host.sh(r"lxc init demo:busybox web -c boot.autorestart=true
+        lxc file delete web/sbin/init
+        printf '#!/bin/sh\n[ -e /ran ] && exec sleep 600\ntouch /ran\necho last words\nsleep 1\nexit 3\n' |
+            lxc file push - web/sbin/init --mode 755
+        lxc start web")?;
+
+    let shown = wait_until("the instance runs again", LIMIT, || {
+        let shown = host.sh("lxc info web --show-log").ok()?;
+        (shown.contains("automatic restart:") && shown.contains("Status: RUNNING")).then_some(shown)
+    })?;
+    ensure!(shown.contains("last words") && shown.contains("ended on error (3)"), "{shown}");
+
+    host.sh("lxc restart --force web")?;
+    ensure!(!host.sh("lxc console web --show-log")?.contains("last words"));
+    ensure!(host.sh("lxc query /1.0/instances/web/logs/crash.log")?.contains("last words"));
+    ensure!(host.sh("lxc delete --force web; lxc list --format csv")?.is_empty());
+    rack.finish()
+}
+
+#[test]
 fn consoles_are_used_from_any_member_and_survive_restarts() -> Result<()> {
     let rack = Rack::new("instance-console", Flavour::Ours, 2)?;
     let mut cluster = Cluster::form(&rack)?;

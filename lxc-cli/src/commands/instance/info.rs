@@ -4,8 +4,9 @@ use std::fmt::Write;
 
 use anyhow::bail;
 use reqwest::Method;
+use shared_api::config::{Effective, setting};
 use shared_api::instances::{
-    Instance, InstanceFull, InstanceSnapshot, InstanceState, InstanceStateNetwork,
+    CRASH_LOG, Instance, InstanceFull, InstanceSnapshot, InstanceState, InstanceStateNetwork,
 };
 use shared_api::protection::{Failover, Moment, Protection, UNMIRRORED, describe_loss};
 use shared_api::{extensions, paths};
@@ -49,8 +50,23 @@ pub(crate) async fn run(
             bail!("Failed to read the log: {}", log.status);
         }
         write!(text, "\nLog:\n\n{}\n", String::from_utf8_lossy(&log.body))?;
+
+        if let Some(log) = crash_log(client, &instance).await? {
+            write!(text, "Log before the last automatic restart:\n\n{log}\n")?;
+        }
     }
     Ok(ctx.ui.text(text)?)
+}
+
+/// Returns the log of the last run before an automatic restart, if there is one that the client may read.
+async fn crash_log(client: &Client, instance: &Instance) -> anyhow::Result<Option<String>> {
+    if !Effective::instance(&instance.expanded_config).is_on(setting::instance::BOOT_AUTORESTART) {
+        return Ok(None);
+    }
+
+    let path = client.in_project(&paths::instance_log(&instance.name, CRASH_LOG), &[]);
+    let log = client.raw(Method::GET, &path, None).await?;
+    Ok(log.status.is_success().then(|| String::from_utf8_lossy(&log.body).into_owned()))
 }
 
 fn head(text: &mut String, instance: &Instance, state: Option<&InstanceState>) -> std::fmt::Result {

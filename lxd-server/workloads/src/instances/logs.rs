@@ -21,7 +21,7 @@ pub async fn list_logs(ctx: &Context, project: &str, name: &str) -> Result<Vec<S
     let mut names = Vec::new();
     // The directory does not exist before the first start.
     for entry in std::fs::read_dir(directory).into_iter().flatten().flatten() {
-        names.extend(entry.file_name().into_string().ok().filter(|name| is_log(name)));
+        names.extend(entry.file_name().into_string().ok().filter(|name| check(name).is_ok()));
     }
     names.sort_unstable();
     Ok(names.iter().map(|log| paths::instance_log(name, log)).collect())
@@ -64,7 +64,7 @@ async fn directory(ctx: &Context, project: &str, name: &str) -> Result<PathBuf> 
 }
 
 fn check(file: &str) -> Result<&str> {
-    match is_log(file) {
+    match is_log(file) || file == shared_api::instances::CRASH_LOG {
         true => Ok(file),
         false => Err(Error::invalid(format_args!("log file name {file} not valid"))),
     }

@@ -8,6 +8,7 @@ pub mod autorestart;
 mod change;
 mod console;
 mod copy;
+mod crash_log;
 mod create;
 mod delete;
 mod disk_import;

@@ -3,7 +3,7 @@
 use base::id::InstanceId;
 
 use super::outages::{self, Cause};
-use super::{apply, autorestart, ephemeral, resume, state};
+use super::{apply, autorestart, crash_log, ephemeral, resume, state};
 use host::instance::Ending;
 use lxd_member::access::Caller;
 use lxd_member::context::Context;
@@ -65,6 +65,7 @@ pub(super) async fn clean_up(ctx: &Context, id: InstanceId) -> Result<()> {
         }
 
         if !ctx.jobs.is_locked(&kill_lock(id)) && autorestart::is_wanted(ctx, id).await? {
+            crash_log::save(ctx, id).await;
             let delay = autorestart::schedule(ctx, id, crash(ctx, id));
             ctx.local.set_running(id, false).await?;
 
