@@ -49,6 +49,9 @@ pub const MEMBER_STATE: &str = "cluster_member_state";
 /// The extension for keys, devices and profiles in the move of an instance, of LXD 5.21.
 pub const MOVE_CONFIG: &str = "instance_move_config";
 
+/// `?force=1` deletes a running instance.
+pub const FORCE_DELETE: &str = "instance_force_delete";
+
 /// The extension for tokens in a field other than the password, of LXD 5.21.
 pub const TRUST_TOKEN: &str = "explicit_trust_token";
 
@@ -336,7 +339,7 @@ pub const ALL: &[&str] = &[
     "operation_requestor",
     "auth_oidc_sessions",
     PLACEMENT_GROUPS,
-    "instance_force_delete",
+    FORCE_DELETE,
     "instance_boot_mode",
     "auth_bearer",
     "oidc_device_client_id",

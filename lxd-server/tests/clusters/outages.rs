@@ -114,3 +114,23 @@ fn autorestart_respects_a_forced_stop_and_one_that_has_timed_out() -> Outcome {
     assert_eq!(one.places(), "forced Stopped node1, web Stopped node1");
     Ok(())
 }
+
+#[test]
+fn a_forced_deletion_wins_against_a_restart_and_a_stop_that_hangs() -> Outcome {
+    let [one] = cluster()?;
+    let forced = format!("{WEB}?force=1");
+    one.launch("web", config("boot.autorestart", "true"))?;
+    crash(&one);
+    one.delete(&forced)?;
+
+    one.containers.set_fault(Some(Fault::Halt));
+    for is_ephemeral in [false, true] {
+        one.launch("web", json!({"ephemeral": is_ephemeral}))?;
+        one.begin("PUT", &format!("{WEB}/state"), json!({"action": "stop", "timeout": -1}))?;
+        wait_until_eq(|| one.containers.take_calls().contains(&"halt web".to_owned()), true);
+        one.delete(&forced)?;
+        assert_eq!(one.places(), "");
+    }
+    assert!(one.containers.instance("web").is_none());
+    Ok(())
+}

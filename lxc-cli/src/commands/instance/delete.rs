@@ -1,11 +1,11 @@
 //! `lxc delete`
 
-use anyhow::{anyhow, bail, ensure};
+use anyhow::{anyhow, bail};
 use serde::de::IgnoredAny;
 use shared_api::config::{Effective, setting};
 use shared_api::instances::{Instance, InstanceStatePut};
 use shared_api::operations::StatusCode;
-use shared_api::paths;
+use shared_api::{extensions, paths};
 
 use super::state;
 use crate::client::{self, Client};
@@ -70,38 +70,41 @@ async fn find(ctx: &Context, argument: &str) -> anyhow::Result<Deletion> {
 
 async fn delete(target: &Deletion, force: bool) -> anyhow::Result<()> {
     let Deletion { client, name, instance } = target;
-    if let Some(instance) = instance.as_ref().filter(|one| one.status_code == StatusCode::Error) {
-        ensure!(
-            force,
+    match instance {
+        Some(instance) if force => return delete_by_force(client, name, instance).await,
+        Some(instance) if instance.status_code == StatusCode::Error => bail!(
             "The state of the instance on {} is unknown; pass --force to delete it anyway",
             instance.location
-        );
-        return client
-            .run_delete(&client.in_project(&path(name), &[("force", "1")]))
-            .await
-            .map(drop);
+        ),
+        Some(instance) if instance.status_code != StatusCode::Stopped => {
+            bail!("The instance is currently running, stop it first or pass --force")
+        }
+        _ => {}
     }
-    if let Some(instance) = instance
-        && instance.status_code != StatusCode::Stopped
-    {
-        if !force {
-            bail!("The instance is currently running, stop it first or pass --force");
-        }
+    client.run_delete(&client.in_project(&path(name), &[])).await.map(drop)
+}
 
-        // The server rejects the deletion of a running instance, but checks the permission first.
-        match client.run_delete(&client.in_project(&path(name), &[])).await {
-            Err(error) if !client::is_forbidden(&error) => {}
-            answer => return answer.map(drop),
-        }
+/// Lets the server stop and delete an instance in one step, because even a stopped one may be about to restart.
+async fn delete_by_force(client: &Client, name: &str, instance: &Instance) -> anyhow::Result<()> {
+    let forced = client.in_project(&path(name), &[("force", "1")]);
+    let Err(error) = client.run_delete(&forced).await else { return Ok(()) };
 
-        let stop = "stop".to_owned();
-        let stop = InstanceStatePut { action: stop, timeout: -1, force, stateful: false };
-        let stopped = state::put(client, name, &stop).await;
-        stopped.map_err(|error| anyhow!("Stopping the instance failed: {error}"))?;
-        let config = Effective::instance(&instance.expanded_config);
-        if instance.ephemeral && !config.is_on(setting::instance::SECURITY_PROTECTION_DELETE) {
-            return Ok(());
-        }
+    // A server without the extension ignores the parameter, and rejects the deletion of a running instance.
+    let needs_stop = !matches!(instance.status_code, StatusCode::Stopped | StatusCode::Error)
+        && !client::is_forbidden(&error)
+        && client.supports(extensions::FORCE_DELETE).await.is_ok_and(|is_supported| !is_supported);
+    if !needs_stop {
+        return Err(error);
+    }
+
+    let stop =
+        InstanceStatePut { action: "stop".to_owned(), timeout: -1, force: true, stateful: false };
+    let stopped = state::put(client, name, &stop).await;
+    stopped.map_err(|error| anyhow!("Stopping the instance failed: {error}"))?;
+
+    let config = Effective::instance(&instance.expanded_config);
+    if instance.ephemeral && !config.is_on(setting::instance::SECURITY_PROTECTION_DELETE) {
+        return Ok(());
     }
     client.run_delete(&client.in_project(&path(name), &[])).await.map(drop)
 }

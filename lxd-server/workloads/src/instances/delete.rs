@@ -14,12 +14,12 @@ use lxd_member::context::Context;
 use lxd_member::db::Tx;
 use lxd_member::db::tables::failovers;
 use lxd_member::db::tables::instances::{self, Instance, State};
-use lxd_member::error::{Error, ErrorContext, Result};
+use lxd_member::error::{Error, ErrorContext, Kind, Result};
 use lxd_member::jobs::{Finish, Job, Outcome, Undo};
 use lxd_member::volume_names::instance_volume;
 use lxd_resources::model::delete_protection;
 use lxd_resources::model::errors::host_error;
-use lxd_resources::model::expand;
+use lxd_resources::model::expand::{self, Expanded};
 use lxd_resources::model::locks::{data_lock, instance_lock};
 use lxd_resources::model::names::instance_url;
 use serde::{Deserialize, Serialize};
@@ -55,27 +55,47 @@ pub async fn delete(
     let who = who.clone();
     let operations = ctx.operations.clone();
     operations.spawn(task, move |_| async move {
-        let (_locked, found) = lock_named(&ctx, &found.row).await?;
+        let is_killed = if_running == IfRunning::Kill && interrupt(&ctx, &who, &found).await?;
+        let (_locked, found) = match lock_named(&ctx, &found.row).await {
+            // An ephemeral instance is deleted when it has ended.
+            Err(error) if is_killed && found.row.ephemeral && error.kind == Kind::NotFound => {
+                return Ok(());
+            }
+            locked => locked?,
+        };
         if delete_protection::is_on(&found.config) {
             return Err(Error::invalid("Container is protected"));
         }
-        if ctx.runtime.is_running(found.row.id) {
+
+        let Instance { id, project, name, .. } = &found.row;
+        let source = instance_url(project, name);
+        if ctx.runtime.is_running(*id) {
             if if_running == IfRunning::Reject {
                 return Err(Error::invalid("Instance is running"));
             }
-            state::stop(&ctx, found.row.id, Stop::Forced).await?;
+            unless_ended(&ctx, *id, state::stop(&ctx, *id, Stop::Forced).await)?;
+            ctx.events.lifecycle_in(project, "instance-stopped", &source, &who, None);
         }
+
         delete_locked(&ctx, &found.row).await?;
-        let Instance { project, name, .. } = &found.row;
-        ctx.events.lifecycle_in(
-            project,
-            "instance-deleted",
-            instance_url(project, name),
-            &who,
-            None,
-        );
+        ctx.events.lifecycle_in(project, "instance-deleted", source, &who, None);
         Ok(())
     })
+}
+
+/// Kills an instance during a clean stop, which may never release its lock. Returns whether it has.
+async fn interrupt(ctx: &Context, who: &Caller, found: &Expanded) -> Result<bool> {
+    let id = found.row.id;
+    if !ctx.jobs.is_locked(&state::clean_stop_lock(id)) || delete_protection::is_on(&found.config) {
+        return Ok(false);
+    }
+
+    unless_ended(ctx, id, Box::pin(state::kill(ctx, who, found)).await).map(|()| true)
+}
+
+/// Returns the outcome of a forced stop, which fails if the instance has crashed just before.
+fn unless_ended(ctx: &Context, id: InstanceId, stopped: Result<()>) -> Result<()> {
+    if ctx.runtime.is_running(id) { stopped } else { Ok(()) }
 }
 
 /// Deletes a stopped instance that the caller has locked. From its first step on, this is completed even if the daemon

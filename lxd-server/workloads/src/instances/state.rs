@@ -15,6 +15,7 @@ use lxd_member::context::Context;
 use lxd_member::db::patience;
 use lxd_member::db::tables::instances;
 use lxd_member::error::{Error, Kind, Result};
+use lxd_member::jobs::Object;
 use lxd_member::operations::NewOperation;
 use lxd_resources::model::errors::host_error;
 use lxd_resources::model::expand::{self, Expanded};
@@ -88,6 +89,16 @@ pub async fn change_all(
 pub async fn start_new(ctx: &Context, who: &Caller, id: InstanceId) -> Result<()> {
     let found = ctx.db.read_local(|tx| expand::by_id(tx, id)).await?;
     run(ctx, who, &found, &Action::Start).await
+}
+
+/// Returns what is locked during a clean stop that a client has requested, which may have no time limit.
+pub(super) fn clean_stop_lock(id: InstanceId) -> Object {
+    Object::named("clean stop of instance", &id.to_string())
+}
+
+/// Kills an instance that the caller has not locked. Unlike [`stop`], this does not wait for a clean stop in progress.
+pub(super) async fn kill(ctx: &Context, who: &Caller, found: &Expanded) -> Result<()> {
+    change(ctx, who, found, &Action::Stop(Stop::Forced)).await
 }
 
 /// A change of the power state.
@@ -169,6 +180,8 @@ async fn change(ctx: &Context, who: &Caller, found: &Expanded, action: &Action) 
         }
         locked => locked?,
     };
+    let is_clean = matches!(action, Action::Stop(Stop::Clean(_)) | Action::Restart(Stop::Clean(_)));
+    let _stopping = ctx.jobs.lock(is_clean.then(|| clean_stop_lock(id))).await;
     let event = match action {
         Action::Stop(_) if is_killed && !ctx.runtime.is_running(id) => {
             ephemeral::end(ctx, id).await?;
