@@ -276,28 +276,23 @@ pub(super) fn check_devices(
 }
 
 /// Checks that the expanded configuration and devices of an instance have an effect, and that its project allows them.
+///
+/// The restrictions accept the `former` keys and devices, which the instance already had in its project.
 pub(super) fn check_rules(
     policy: &Policy,
     kind: InstanceKind,
     name: &str,
+    former: Option<Former<'_>>,
     config: &Map,
     devices: &Devices,
 ) -> Result<()> {
     effect::check(kind, config, devices).map_err(Error::invalid)?;
-    policy.check(|rules| rules.check(Subject::instance(kind, name), config, devices))
-}
 
-/// Like [`check_rules`], for an instance that had these keys and devices in its project.
-pub(super) fn check_changed_rules(
-    policy: &Policy,
-    former: Former<'_>,
-    changed: &expand::Expanded,
-) -> Result<()> {
-    let expand::Expanded { row, config, devices, .. } = changed;
-    effect::check(row.kind, config, devices).map_err(Error::invalid)?;
-
-    let subject = Subject::instance(row.kind, &row.name);
-    policy.check(|rules| rules.check_change(subject, former, config, devices))
+    let subject = Subject::instance(kind, name);
+    policy.check(|rules| match former {
+        Some(former) => rules.check_change(subject, former, config, devices),
+        None => rules.check(subject, config, devices),
+    })
 }
 
 /// Checks a changed instance. Returns the pool that its root disk asks for.
@@ -327,12 +322,8 @@ pub(super) fn check_settings(
     let policy = Policy::of(tx, who, &row.project)?;
     let former = expand::by_id(tx, row.id)?;
     let stays = former.row.project == row.project;
-    if stays {
-        let former = Former { config: &former.config, devices: &former.devices };
-        check_changed_rules(&policy, former, changed)?;
-    } else {
-        check_rules(&policy, row.kind, &row.name, config, devices)?;
-    }
+    let kept = stays.then_some(Former { config: &former.config, devices: &former.devices });
+    check_rules(&policy, row.kind, &row.name, kept, config, devices)?;
 
     let holder = addresses::Recipient::of(changed);
     addresses::check_fixed(tx, &holder, devices)?;

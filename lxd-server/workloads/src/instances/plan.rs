@@ -208,7 +208,7 @@ impl Planner<'_> {
         check_attached(tx, Consumer { id: *id, kind, node: self.node, project }, devices)?;
 
         let pool = create::check_devices(tx, project, *id, devices)?;
-        create::check_rules(&policy, kind, name, config, devices)?;
+        create::check_rules(&policy, kind, name, None, config, devices)?;
         Ok(pool)
     }
 

@@ -249,11 +249,8 @@ fn check_config(
     let mut kept_devices = devices.clone();
     kept_devices.retain(|name, _| former.devices.get(name) == new.devices.get(name));
 
-    create::check_changed_rules(
-        policy,
-        Former { config: &kept_config, devices: &kept_devices },
-        one,
-    )?;
+    let kept = Former { config: &kept_config, devices: &kept_devices };
+    create::check_rules(policy, row.kind, &row.name, Some(kept), config, devices)?;
     usable::check_together(row.kind, config, devices, changed).map_err(Error::invalid)
 }
 
