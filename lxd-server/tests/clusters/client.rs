@@ -77,6 +77,11 @@ impl Client {
         Self { query: String::new(), ..self.clone() }
     }
 
+    /// Returns another user at the Unix socket.
+    pub(super) fn local_user(&self, uid: u32) -> Self {
+        Self { peer: Peer::Unix { uid }, ..self.clone() }
+    }
+
     /// Returns a new client that is restricted to a project.
     pub(super) fn tenant(&self, project: &str) -> Outcome<Self> {
         let entry = json!({"type": "client", "restricted": true, "projects": [project]});

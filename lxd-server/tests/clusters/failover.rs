@@ -72,7 +72,8 @@ fn a_replica_starts_and_the_former_owner_delivers_its_newer_data() -> Outcome {
     wait_until_eq(|| one.places(), "idle Stopped node3, plain Running node1, web Running node2");
     assert_eq!(two.snapshots("/1.0/instances/idle")?, [""; 0]);
     assert_eq!(one.containers.take_calls(), ["start plain"]);
-    assert!(two.get("/1.0/cluster/history")?.to_string().contains("instance-failed-over"));
+    let failed_over = format!("cluster instance-failed-over {WEB} [from node1 to node2]");
+    assert!(history::entries(&two, "failed-over").contains(&failed_over));
     Ok(())
 }
 

@@ -22,6 +22,7 @@ mod failover_time;
 pub(crate) mod fake;
 mod fan;
 mod grants;
+mod history;
 mod identities;
 mod image_servers;
 mod images;
