@@ -150,6 +150,11 @@ impl Member {
     pub fn is_unreachable(&self) -> bool {
         self.message.contains(UNREACHABLE)
     }
+
+    /// Returns whether the member still runs instances after its evacuation. Servers report that only in its message.
+    pub fn is_partly_evacuated(&self) -> bool {
+        self.message.starts_with(PARTLY_EVACUATED)
+    }
 }
 
 /// The roles of a member with their reasons. LXD does not have this type (extension `cluster_role_reasons`).

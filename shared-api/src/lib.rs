@@ -17,7 +17,6 @@ pub mod events;
 pub mod expiry;
 pub mod exports;
 pub mod extensions;
-pub mod finding;
 pub mod fingerprint;
 pub mod health;
 pub mod images;

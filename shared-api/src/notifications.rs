@@ -1,12 +1,12 @@
 //! Notification targets, and the messages that they receive. LXD has neither.
 
-use std::fmt;
 use std::str::FromStr;
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::config::{self, Map};
+use crate::health::{Affected, Code, Finding};
 use crate::warnings::Severity;
 
 /// The value that stands for a secret. In a request, it keeps the stored secret.
@@ -143,6 +143,29 @@ pub struct Alert {
     pub instances: Vec<Affected>,
     /// The steps that the operator should take.
     pub advice: Vec<String>,
+    pub code: Code,
+}
+
+impl Alert {
+    /// Returns whether it has a code. The alerts that an earlier release has stored only have their type.
+    pub fn is(&self, code: Code) -> bool {
+        self.kind == code.title()
+    }
+}
+
+impl From<Finding> for Alert {
+    fn from(finding: Finding) -> Self {
+        Self {
+            kind: finding.code.title().to_owned(),
+            code: finding.code,
+            severity: finding.severity,
+            advice: finding.advice(),
+            entity_url: finding.entity_url,
+            message: finding.problem,
+            instances: finding.instances,
+            ..Self::default()
+        }
+    }
 }
 
 /// The reason why a message contains an alert.
@@ -153,26 +176,4 @@ pub enum Change {
     Opened,
     Worsened,
     Resolved,
-}
-
-/// An instance of a lost member.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct Affected {
-    pub project: String,
-    pub name: String,
-    /// The member that has taken it over.
-    pub failed_over_to: Option<String>,
-    /// A description of the failover and its loss, or the reason why the instance is unavailable.
-    pub outcome: String,
-}
-
-impl fmt::Display for Affected {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { project, name, outcome, .. } = self;
-        match project.as_str() {
-            crate::projects::DEFAULT => write!(formatter, "{name}: {outcome}"),
-            _ => write!(formatter, "{name} (project {project}): {outcome}"),
-        }
-    }
 }

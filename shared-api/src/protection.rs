@@ -1,11 +1,12 @@
 //! Protection policies, the protection of instances and volumes, and failovers. LXD has none of them.
 
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use crate::backups::Kind;
 pub use crate::config::replicas::Mode;
 use crate::config::{self, Map};
+use crate::health::Assessment;
 use crate::paths;
 use crate::projects::DEFAULT;
 use crate::volumes::CUSTOM;
@@ -13,6 +14,9 @@ use crate::volumes::CUSTOM;
 /// The data that a synchronous replica may lack, as the end of a sentence.
 pub const UNMIRRORED: &str =
     "snapshots and changes of the TPM and the UEFI variables since the last round";
+
+/// Time for which a failover is reported, unless its former member still has newer data.
+const FAILOVER_REPORTED: SignedDuration = SignedDuration::from_hours(24);
 
 /// A named set of keys for snapshots, replicas and backups.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -110,6 +114,9 @@ pub struct Protection {
     pub forward_problems: Vec<String>,
     pub replicas: Vec<Replica>,
     pub last_failover: Option<Failover>,
+    /// The conclusions from the other fields. A server of an earlier release omits them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub assessment: Option<Assessment>,
 }
 
 impl Protection {
@@ -195,6 +202,9 @@ pub struct Failover {
     pub snapshot: String,
     /// Whether the former member has yet to deliver its newer data.
     pub pending: bool,
+    /// Whether an operator has acknowledged it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub acknowledged: bool,
     /// The reason why the instance has arrived without an address or outside its cluster groups, or empty.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub problem: String,
@@ -204,6 +214,11 @@ pub struct Failover {
 }
 
 impl Failover {
+    /// Returns whether it still needs the attention of an operator.
+    pub fn is_reported(&self, now: Timestamp) -> bool {
+        !self.acknowledged && (self.pending || now.duration_since(self.date) < FAILOVER_REPORTED)
+    }
+
     /// Describes the lost data and the other effects, as the end of a sentence.
     pub fn consequences(&self) -> String {
         let mut parts = vec![match self.loss {

@@ -1,4 +1,4 @@
-//! Text for terminals, which treat control characters as commands.
+//! Text for terminals and shells, which treat some characters as commands.
 
 use std::borrow::Cow;
 use std::fmt::Write;
@@ -22,9 +22,21 @@ pub fn escape(text: &str) -> Cow<'_, str> {
     Cow::Owned(escaped)
 }
 
+/// Returns a text as one word for the shell.
+pub fn shell_word(text: &str) -> String {
+    let is_plain = text.chars().all(|char| char.is_ascii_alphanumeric() || "/._-".contains(char));
+    if is_plain { text.to_owned() } else { format!("'{}'", text.replace('\'', r"'\''")) }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_text_stays_one_word_for_the_shell() {
+        assert_eq!(shell_word("/srv/ann"), "/srv/ann");
+        assert_eq!(shell_word("/ann's files"), r"'/ann'\''s files'");
+    }
 
     #[test]
     fn only_commands_are_escaped() {

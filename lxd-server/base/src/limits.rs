@@ -246,8 +246,6 @@ pub const BACKUP_DELAY_MAX: Duration = Duration::from_secs(3600);
 pub const RUNNING_BACKUP_DELAY_MAX: Duration = Duration::from_secs(24 * 3600);
 /// Time for which a failed backup or restore test is reported if no schedule repeats it.
 pub const UNSCHEDULED_FAILURE_WARNING: Duration = Duration::from_secs(24 * 3600);
-/// Time for which a warning reports a failover.
-pub const FAILOVER_WARNING: Duration = Duration::from_secs(24 * 3600);
 /// Time for which a backup pauses the instances of a pool without snapshots.
 pub const BACKUP_PAUSE_MAX: Duration = Duration::from_secs(60);
 /// Attempts to pause an instance while none of its processes has a write lease on a file.

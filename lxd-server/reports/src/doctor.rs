@@ -16,7 +16,7 @@ use lxd_resources::networks::probe;
 use lxd_workloads::projects;
 use shared_api::cluster::MemberState;
 use shared_api::doctor::{self, Facts, Instance, Observed, Unobserved};
-use shared_api::finding::{Finding, TunnelReport};
+use shared_api::health::{Finding, TunnelReport};
 use shared_api::paths;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};

@@ -2,6 +2,7 @@
 
 mod fixed_addresses;
 mod ignored_keys;
+mod incidents;
 mod machines;
 mod notification_targets;
 mod obstacles;
@@ -27,8 +28,9 @@ use lxd_resources::model::member;
 use lxd_resources::model::problems;
 use lxd_resources::model::problems::unavailable;
 use lxd_resources::pools;
+use shared_api::health::{self, Code};
+use shared_api::paths;
 use shared_api::warnings::{Severity, Status, Warning};
-use shared_api::{health, paths};
 use std::time::Duration;
 use uuid::Uuid;
 
@@ -39,25 +41,6 @@ const OBSTACLE_RUNS: usize = 3;
 /// Percentages of a storage pool's space or inodes at which it is reported.
 const SPACE_MODERATE: u64 = 80;
 const SPACE_HIGH: u64 = 95;
-
-/// The types of the warnings that only the leader records.
-const LEADER: &[&str] = &[
-    health::OFFLINE,
-    notification_targets::FAILING,
-    NO_FILES,
-    domain_certificate::WARNING,
-    fixed_addresses::WITHOUT_DHCP,
-    ignored_keys::IGNORED_KEYS,
-    placement::MISSING,
-    placement::VIOLATED,
-    health::BACKUP_TARGET,
-    health::CERTIFICATE,
-    health::CLEARTEXT,
-    health::CLOCK,
-    health::SUSPENDED,
-    health::FLOATING_ADDRESS,
-];
-const NO_FILES: &str = "Image unavailable";
 
 /// Returns all warnings, latest first.
 pub async fn list(ctx: &Context) -> Result<Vec<Warning>> {
@@ -73,7 +56,7 @@ pub async fn get(ctx: &Context, uuid: &str) -> Result<Warning> {
     list(ctx).await?.into_iter().find(|warning| warning.uuid == uuid).ok_or_else(missing)
 }
 
-/// Sets the status of a warning to `new` or `acknowledged`.
+/// Sets the status of a warning to `new` or `acknowledged`. An acknowledgement covers the failovers of its incident.
 pub async fn set_status(ctx: &Context, who: &Caller, uuid: &str, status: &str) -> Result<()> {
     let status = match status {
         "new" => Status::New,
@@ -84,8 +67,13 @@ pub async fn set_status(ctx: &Context, who: &Caller, uuid: &str, status: &str) -
         }
         _ => return Err(Error::invalid(format_args!("Invalid warning type \"{status}\""))),
     };
-    let exists = ctx.db.write("status", |tx| warnings::set_status(tx, uuid, status)).await?;
-    if !exists {
+    let exists = ctx.db.write("status", |tx| {
+        if status == Status::Acknowledged {
+            incidents::acknowledge(tx, uuid)?;
+        }
+        warnings::set_status(tx, uuid, status)
+    });
+    if !exists.await? {
         return Err(missing());
     }
 
@@ -103,11 +91,6 @@ pub async fn delete(ctx: &Context, who: &Caller, uuid: &str) -> Result<()> {
 
     ctx.events.lifecycle("warning-deleted", paths::warning(uuid), who, None);
     Ok(())
-}
-
-/// Returns whether warnings of a type concern the whole cluster, and not the member that records them.
-pub(crate) fn is_about_cluster(kind: &str) -> bool {
-    LEADER.contains(&kind)
 }
 
 fn missing() -> Error {
@@ -167,7 +150,9 @@ async fn record(ctx: &Context, Observed { node, leads, conditions }: &Observed) 
         warnings::delete_resolved(tx, &oldest.to_string())?;
         if *leads {
             // A former leader may be offline itself.
-            LEADER.iter().try_for_each(|kind| warnings::resolve_elsewhere(tx, *node, kind))?;
+            for code in Code::OF_CLUSTER {
+                warnings::resolve_elsewhere(tx, *node, *code)?;
+            }
         }
         warnings::replace(tx, *node, &conditions, &now.to_string())
     });
@@ -181,18 +166,15 @@ async fn record(ctx: &Context, Observed { node, leads, conditions }: &Observed) 
 async fn conditions(ctx: &Context) -> Vec<Condition> {
     let mut all = objects(ctx);
     let has_instances = !member::is_witness(ctx).await;
-    all.extend(instance::no_apparmor().filter(|_| has_instances).map(|reason| Condition {
-        kind: "AppArmor support has been disabled",
-        severity: Severity::Low,
-        message: reason.to_owned(),
-        ..Condition::default()
-    }));
-    all.extend(lxd_resources::networks::ovn::problem(ctx).map(|message| Condition {
-        kind: "OVN database unavailable",
-        severity: Severity::High,
-        message,
-        ..Condition::default()
-    }));
+    all.extend(
+        instance::no_apparmor()
+            .filter(|_| has_instances)
+            .map(|reason| Condition::new(Code::ApparmorDisabled, reason)),
+    );
+    all.extend(
+        lxd_resources::networks::ovn::problem(ctx)
+            .map(|message| Condition::new(Code::OvnUnavailable, message)),
+    );
     all.extend(full_disk(ctx));
     all.extend(ignored_patches(ctx));
     all.extend(full_pools(ctx).await);
@@ -223,12 +205,8 @@ fn objects(ctx: &Context) -> Vec<Condition> {
     let found = problems::of(ctx).objects();
     let all =
         found.iter().flat_map(|(collection, all)| all.iter().map(move |one| (collection, one)));
-    let condition = |(collection, (url, message)): (&&str, &(String, String))| Condition {
-        kind: unavailable(collection),
-        severity: Severity::High,
-        url: url.clone(),
-        message: message.clone(),
-        ..Condition::default()
+    let condition = |(collection, (url, message)): (&&str, &(String, String))| {
+        Condition::new(unavailable(collection), message).about(url)
     };
     all.map(condition).collect()
 }
@@ -236,11 +214,9 @@ fn objects(ctx: &Context) -> Vec<Condition> {
 /// Returns a condition if the disk with the database is almost full.
 fn full_disk(ctx: &Context) -> Option<Condition> {
     let used = health::percent(cluster::database_disk(ctx).ok()?);
-    (used >= health::DISK_MAX).then(|| Condition {
-        kind: health::DISK,
-        severity: Severity::High,
-        message: format!("More than {} % of its space is used", health::DISK_MAX),
-        ..Condition::default()
+    (used >= health::DISK_MAX).then(|| {
+        let message = format!("More than {} % of its space is used", health::DISK_MAX);
+        Condition::new(Code::DatabaseDiskFull, message)
     })
 }
 
@@ -249,14 +225,12 @@ fn ignored_patches(ctx: &Context) -> Option<Condition> {
     let mut files = vec!["patch.global.sql", "patch.local.sql"];
     files.retain(|file| ctx.dir.join("database").entry(file).exists());
 
-    (!files.is_empty()).then(|| Condition {
-        kind: "Database patch not applied",
-        severity: Severity::Moderate,
-        message: format!(
+    (!files.is_empty()).then(|| {
+        let message = format!(
             "This server ignores database/{}; run the statements with \"lxd sql\", and delete each file",
             files.join(" and database/")
-        ),
-        ..Condition::default()
+        );
+        Condition::new(Code::DatabasePatchIgnored, message)
     })
 }
 
@@ -264,24 +238,20 @@ fn ignored_patches(ctx: &Context) -> Option<Condition> {
 fn expiring_certificate(ctx: &Context) -> Option<Condition> {
     let expiry = health::expiry(ctx.tls.public().expires_at()?, clock::now())?;
     let owner = if ctx.node.is_clustered() { "cluster" } else { "server" };
-    Some(Condition {
-        kind: health::CERTIFICATE,
-        severity: Severity::High,
-        message: format!("The certificate of the {owner} {expiry}"),
-        ..Condition::default()
-    })
+    Some(Condition::new(
+        Code::CertificateExpiring,
+        format!("The certificate of the {owner} {expiry}"),
+    ))
 }
 
 /// Returns the members whose clocks differ from that of most members.
 async fn wrong_clocks(ctx: &Context) -> Vec<Condition> {
     let daemons = cluster::daemons(ctx).await.unwrap_or_default();
     let clocks = daemons.into_iter().map(|(name, daemon)| (daemon.time.as_second(), name));
-    let condition = |(_, name): (i64, String)| Condition {
-        kind: health::CLOCK,
-        severity: Severity::Moderate,
-        message: format!("The clock of {name} differs by more than {} seconds", health::SKEW_MAX),
-        url: paths::cluster_member(name),
-        ..Condition::default()
+    let condition = |(_, name): (i64, String)| {
+        let message =
+            format!("The clock of {name} differs by more than {} seconds", health::SKEW_MAX);
+        Condition::new(Code::ClockSkewed, message).about(paths::cluster_member(name))
     };
     health::skewed(clocks.collect()).into_iter().map(condition).collect()
 }
@@ -298,13 +268,9 @@ async fn full_pools(ctx: &Context) -> Vec<Condition> {
             SPACE_MODERATE.. => (Severity::Moderate, SPACE_MODERATE),
             _ => continue,
         };
-        full.push(Condition {
-            kind: "Storage pool almost full",
-            severity,
-            url: paths::storage_pool(&pool.name),
-            message: format!("More than {limit} % of its {noun} is used"),
-            ..Condition::default()
-        });
+        let message = format!("More than {limit} % of its {noun} is used");
+        let condition = Condition::new(Code::PoolFull, message);
+        full.push(Condition { severity, ..condition }.about(paths::storage_pool(&pool.name)));
     }
     full
 }
@@ -312,12 +278,9 @@ async fn full_pools(ctx: &Context) -> Vec<Condition> {
 /// Returns the images whose files are on no member that is online.
 async fn images_without_files(ctx: &Context) -> Vec<Condition> {
     let images = ctx.db.read_local(images::without_files).await.unwrap_or_default();
-    let condition = |fingerprint: String| Condition {
-        kind: NO_FILES,
-        severity: Severity::Moderate,
-        url: paths::image(fingerprint),
-        message: "No online member has its files".to_owned(),
-        ..Condition::default()
+    let condition = |fingerprint: String| {
+        let condition = Condition::new(Code::ImageUnavailable, "No online member has its files");
+        condition.about(paths::image(fingerprint))
     };
     images.into_iter().map(condition).collect()
 }
@@ -326,15 +289,15 @@ async fn images_without_files(ctx: &Context) -> Vec<Condition> {
 async fn offline_members(ctx: &Context) -> Vec<Condition> {
     let members = ctx.db.read_local(members::list).await.unwrap_or_default();
     let offline = members.into_iter().filter(|one| !one.online && one.state == State::Member);
-    let condition = |member: members::Member| Condition {
-        kind: health::OFFLINE,
-        severity: Severity::Moderate,
-        url: paths::cluster_member(&member.name),
-        message: match member.heartbeat {
+    let condition = |member: members::Member| {
+        let message = match member.heartbeat {
             Some(last) => format!("No heartbeat since {last}"),
             None => "No heartbeat".to_owned(),
-        },
-        ..Condition::default()
+        };
+        // The warning has the severity that LXD gives it.
+        let condition = Condition::new(Code::MemberOffline, message);
+        Condition { severity: Severity::Moderate, ..condition }
+            .about(paths::cluster_member(&member.name))
     };
     offline.map(condition).collect()
 }

@@ -17,7 +17,7 @@ fn the_doctor_names_lost_members_and_their_instances_without_a_quorum() -> Outco
     two.stop(StopReason::Restart);
     three.stop(StopReason::Restart);
     let findings = one.get(CLUSTER_DOCTOR)?.to_string();
-    for text in ["has no majority", "node3 does not respond", "Its instances: web"] {
+    for text in ["has no majority", "node3 does not respond", r#""name":"web""#] {
         assert!(findings.contains(text), "{text} in {findings}");
     }
     Ok(())

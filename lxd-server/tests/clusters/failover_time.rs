@@ -6,7 +6,7 @@ use super::replicas::{replicated, status};
 use super::*;
 use lxd_server::daemon::StopReason;
 use replicated_sqlite::leases::Lengths;
-use shared_api::health;
+use shared_api::health::Code;
 use shared_api::paths::{PROTECTION_RESUME as RESUME, PROTECTION_SUSPEND as SUSPEND};
 
 const KEY: &str = "cluster.failover_time";
@@ -79,7 +79,7 @@ fn a_host_that_is_lost_in_a_suspension_needs_a_forced_failover() -> Outcome {
         true,
     );
     wait_until_eq(
-        || [&two, &three].iter().any(|one| warned(one, health::SUSPENDED).len() == 1),
+        || [&two, &three].iter().any(|one| warned(one, Code::FailoverSuspended).len() == 1),
         true,
     );
 

@@ -3,10 +3,12 @@
 use super::network_rows::*;
 use super::replicas::{holders, replicated, status};
 use super::*;
+use lxd_member::db::tables::network_forwards::{self, StoredForward};
 use lxd_member::db::tables::objects::{NETWORKS, State};
 use lxd_member::db::tables::{instances, members};
 use shared_api::config::Map;
 use shared_api::config::fan::UNDERLAY_ADDRESS;
+use shared_api::networks::NetworkForward;
 
 const FAILOVER: &str = "/1.0/protection/failover";
 
@@ -77,5 +79,32 @@ fn a_failover_avoids_a_full_range_or_reports_it() -> Outcome {
     assert_eq!(status(&two, "web")["last_failover"]["problem"], problem);
     let messages = || rows(&two, "/1.0/warnings?recursion=1", &["last_message"]);
     wait_until_eq(|| messages().iter().any(|message| message.ends_with(problem)), true);
+    Ok(())
+}
+
+#[test]
+fn the_target_of_a_forward_in_a_fan_does_not_survive_its_host() -> Outcome {
+    let [one, _two, _three] = cluster()?;
+    add_fan(&one);
+    let mut request = replicated(1, "manual");
+    request["devices"] = nic("nictype=bridged parent=fan0")["devices"].take();
+    one.on("node1").init("web", request)?;
+    let survives = || status(&one, "web")["assessment"]["survives"]["loss_of_host"].take();
+    wait_until_eq(survives, "yes");
+
+    let config = Map::from([("target_address".to_owned(), address(&one, "web"))]);
+    let listen_address = "192.0.2.50".to_owned();
+    let forward = NetworkForward { listen_address, config, ..NetworkForward::default() };
+    let written = one.ctx().db.write_idempotent(|tx| {
+        let network = NETWORKS.list(tx)?[0].id;
+        network_forwards::save(
+            tx,
+            &StoredForward { id: 1, network, node: None, forward: forward.clone() },
+        )
+    });
+    one.block_on(written).unwrap();
+
+    assert_eq!(survives(), "no");
+    assert!(status(&one, "web")["forward_problems"].to_string().contains("change in a failover"));
     Ok(())
 }

@@ -27,6 +27,7 @@ mod identities;
 mod image_servers;
 mod images;
 mod imports;
+mod incidents;
 mod instances;
 mod interface_names;
 mod jobs;

@@ -4,24 +4,25 @@ use super::*;
 use axum::http::{StatusCode, Uri};
 use lxd_member::db::tables::{notification_targets, notifications};
 use parking_lot::Mutex;
+use shared_api::health::Code;
 use shared_api::notifications::Message;
 use std::sync::Arc;
 use tokio::net::TcpListener;
 use tokio::runtime::Runtime;
 
-const TARGETS: &str = "/1.0/notification-targets";
+pub(super) const TARGETS: &str = "/1.0/notification-targets";
 const OPS: &str = "/1.0/notification-targets/ops";
 
 /// A web server that records the bodies of all requests. At `/up`, it accepts those without the word `huge`. At
 /// `/recovering`, it rejects the first three. Other paths fail.
-struct Webhook {
+pub(super) struct Webhook {
     address: String,
     bodies: Arc<Mutex<Vec<Value>>>,
     _threads: Runtime,
 }
 
 impl Webhook {
-    fn start() -> Self {
+    pub(super) fn start() -> Self {
         let bodies = Arc::<Mutex<Vec<Value>>>::default();
         let record = Arc::clone(&bodies);
         let handler = move |uri: Uri, body: String| async move {
@@ -44,7 +45,7 @@ impl Webhook {
     }
 
     /// Returns the request that creates or changes the target `ops`.
-    fn target(&self, path: &str) -> Value {
+    pub(super) fn target(&self, path: &str) -> Value {
         let config = json!({"url": self.url(path), "delay": "0", "projects": "default"});
         json!({"name": "ops", "type": "webhook", "config": config})
     }
@@ -54,7 +55,7 @@ impl Webhook {
     }
 
     /// Returns one field of all requests so far.
-    fn received(&self, field: &str) -> Vec<Value> {
+    pub(super) fn received(&self, field: &str) -> Vec<Value> {
         self.bodies.lock().iter().map(|body| body[field].clone()).collect()
     }
 
@@ -121,7 +122,7 @@ fn a_message_outlasts_a_failing_receiver_and_its_leader() -> Outcome {
     wait_until_eq(|| field(&other, "status"), "failing");
     assert_eq!(field(&other, "queued"), 1);
     assert!(!other.get(OPS)?.to_string().contains("s3cret"));
-    wait_until_eq(|| protection_status::warned(&leader, "Notification target failing"), [OPS]);
+    wait_until_eq(|| protection_status::warned(&leader, Code::NotificationFailing), [OPS]);
 
     leader.power_off();
     wait_until_eq(|| other.put(OPS, webhook.target("up")).is_ok(), true);
@@ -201,7 +202,8 @@ fn the_loss_and_the_return_of_the_quorum_are_reported() -> Outcome {
     two.power_off();
     three.power_off();
     wait_until_eq(|| webhook.received("subject"), ["[lxd] Member node1 has no quorum"]);
-    assert!(webhook.received("text")[0].to_string().contains("does not reach node2, node3"));
+    let text = webhook.received("text")[0].to_string();
+    assert!(text.contains("does not reach node2, node3") && !text.contains("nstances"), "{text}");
 
     two.start();
     let end = json!("[lxd] Resolved: Member node1 has no quorum");

@@ -4,7 +4,7 @@ use super::protection_status::warned;
 use super::replicas::{WEB, status};
 use super::*;
 use host::instance::{Control, Ending};
-use shared_api::health;
+use shared_api::health::Code;
 
 #[test]
 fn only_a_crash_is_reported_until_a_client_reacts() -> Outcome {
@@ -20,12 +20,12 @@ fn only_a_crash_is_reported_until_a_client_reacts() -> Outcome {
     wait_until_eq(|| status(&one, "web")["outage"].take(), reason);
 
     one.restart();
-    assert_eq!(warned(&one, health::CRASHED), [WEB]);
+    assert_eq!(warned(&one, Code::InstanceCrashed), [WEB]);
     assert!(!one.get("/1.0/warnings?recursion=1")?.to_string().contains("instances/forced"));
     assert!(one.containers.instance("web").is_none());
 
     one.act("web", "stop")?;
-    assert_eq!(warned(&one, health::CRASHED), [""; 0]);
+    assert_eq!(warned(&one, Code::InstanceCrashed), [""; 0]);
     rejected(one.act("web", "stop"), "already stopped");
     Ok(())
 }
@@ -38,17 +38,17 @@ fn failed_starts_are_repeated_unless_a_client_stops_the_instance() -> Outcome {
     }
     one.containers.set_fault(Some(Fault::Start));
     one.containers.exit("booted", Ending::Reboot);
-    wait_until_eq(|| warned(&one, health::FAILED_START).len(), 1);
+    wait_until_eq(|| warned(&one, Code::InstanceStartFailed).len(), 1);
     one.restart();
 
     one.containers.exit("given-up", Ending::Reboot);
     one.containers.exit("inside", Ending::Reboot);
     rejected(one.act("restarted", "restart"), "the host has a fault");
-    wait_until_eq(|| warned(&one, health::FAILED_START).len(), 4);
+    wait_until_eq(|| warned(&one, Code::InstanceStartFailed).len(), 4);
 
     one.act("given-up", "stop")?;
     one.containers.set_fault(None);
-    wait_until_eq(|| warned(&one, health::FAILED_START).len(), 0);
+    wait_until_eq(|| warned(&one, Code::InstanceStartFailed).len(), 0);
     let states = "booted Running, given-up Stopped, inside Running, restarted Running";
     assert_eq!(one.places().replace(" node1", ""), states);
     Ok(())
@@ -76,7 +76,7 @@ fn autorestart_repeats_starts_with_one_warning_until_a_client_stops_the_instance
     one.launch("web", config("boot.autorestart", "true"))?;
     crash(&one);
     wait_until_eq(|| one.places(), "web Running node1");
-    assert_eq!(warned(&one, health::RESTARTED), [WEB]);
+    assert_eq!(warned(&one, Code::InstanceRestarted), [WEB]);
 
     one.containers.exit("web", Ending::Stop);
     let text = "from inside. It keeps ending, so its start is delayed by 5 seconds";
@@ -84,10 +84,10 @@ fn autorestart_repeats_starts_with_one_warning_until_a_client_stops_the_instance
         || one.get("/1.0/warnings?recursion=1").unwrap().to_string().contains(text),
         true,
     );
-    assert_eq!(warned(&one, health::RESTARTED), [WEB]);
+    assert_eq!(warned(&one, Code::InstanceRestarted), [WEB]);
 
     one.act("web", "stop")?;
-    assert_eq!(warned(&one, health::RESTARTED), [""; 0]);
+    assert_eq!(warned(&one, Code::InstanceRestarted), [""; 0]);
     assert!(status(&one, "web")["outage"].is_null());
 
     one.act("web", "start")?;
@@ -110,7 +110,7 @@ fn autorestart_respects_a_forced_stop_and_one_that_has_timed_out() -> Outcome {
     one.restart();
     crash(&one);
 
-    wait_until_eq(|| warned(&one, health::CRASHED), [WEB]);
+    wait_until_eq(|| warned(&one, Code::InstanceCrashed), [WEB]);
     assert_eq!(one.places(), "forced Stopped node1, web Stopped node1");
     Ok(())
 }

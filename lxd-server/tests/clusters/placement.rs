@@ -7,6 +7,7 @@ use lxd_member::db::tables::{instances, projects};
 use lxd_member::volume_names::instance_volume;
 use lxd_resources::model::locks::name_lock;
 use lxd_resources::owned::memory_report;
+use shared_api::health::Code;
 use shared_api::instances::InstanceKind;
 
 /// Makes `g` the only group of a member.
@@ -151,11 +152,7 @@ fn members_without_the_pool_the_volume_or_the_memory_are_not_chosen() -> Outcome
     one.on("node2").post(LOCAL, json!({"name": "v"}))?;
     assert_eq!(location(&one, "b", disk("v"))?, "node2");
     // The warning is the one that a member records if it cannot mount the pool.
-    let condition = Condition {
-        kind: "Storage pool unavailable",
-        url: "/1.0/storage-pools/other".to_owned(),
-        ..Condition::default()
-    };
+    let condition = Condition::new(Code::PoolUnavailable, "").about("/1.0/storage-pools/other");
     one.block_on(one.ctx().tasks.run_once("warnings")).unwrap();
     let node = one.ctx().node.id();
     let all = [(uuid::Uuid::new_v4().to_string(), condition)];

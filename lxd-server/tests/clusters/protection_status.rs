@@ -11,7 +11,7 @@ use lxd_member::db::tables::backup_targets::{self, Target};
 use lxd_member::db::tables::instances;
 use lxd_member::db::{Tx, new_id};
 use shared_api::config::Map;
-use shared_api::health;
+use shared_api::health::Code;
 
 const TARGET: TargetId = TargetId::new(7);
 
@@ -53,12 +53,12 @@ fn failed() -> Record {
     Record { failure: Some(failure), ..succeeded(2) }
 }
 
-/// Returns the URLs of the objects that have a new warning of a type.
-pub(super) fn warned(member: &Member, kind: &str) -> Vec<Value> {
+/// Returns the URLs of the objects that have a new warning with a code.
+pub(super) fn warned(member: &Member, code: Code) -> Vec<Value> {
     member.block_on(member.ctx().tasks.run_once("warnings")).unwrap();
     let all: Vec<Value> =
         serde_json::from_value(member.get("/1.0/warnings?recursion=1").unwrap()).unwrap();
-    let open = all.into_iter().filter(|one| one["type"] == kind && one["status"] == "new");
+    let open = all.into_iter().filter(|one| one["type"] == code.title() && one["status"] == "new");
     open.map(|mut one| one["entity_url"].take()).collect()
 }
 
@@ -83,7 +83,7 @@ fn all_instances_are_listed_and_only_volumes_with_keys() -> Outcome {
     assert_eq!(listed("unprotected"), json!([false, false, false]));
     let problem = "backups.schedule has no effect without backups.target";
     assert_eq!(listed("backup_problems"), json!([[], [], [problem]]));
-    assert_eq!(warned(&one, health::BACKUPS), [format!("{DATA}?target=node1")]);
+    assert_eq!(warned(&one, Code::BackupFailing), [format!("{DATA}?target=node1")]);
     rejected(one.project("mistyped").get("/1.0/protection"), "Project not found");
     Ok(())
 }
@@ -100,9 +100,9 @@ fn an_import_keeps_a_missing_policy_and_the_status_names_it() -> Outcome {
     one.patch(WEB, config("user.note", "other keys can change"))?;
     let problems = status(&one, "web")["backup_problems"].take();
     assert_eq!(problems, json!(["Protection policy \"old\" does not exist"]));
-    assert_eq!(warned(&one, health::BACKUPS), [WEB]);
+    assert_eq!(warned(&one, Code::BackupFailing), [WEB]);
     create(&one, "old", json!({}))?;
-    assert_eq!(warned(&one, health::BACKUPS), [""; 0]);
+    assert_eq!(warned(&one, Code::BackupFailing), [""; 0]);
     Ok(())
 }
 
@@ -137,7 +137,7 @@ fn failed_and_late_backups_reach_the_status_the_warnings_and_the_metrics() -> Ou
     let text = "The last backup in target \"far\" has failed";
     assert_eq!(problems(&one), json!([format!("{text}: host is down")]));
     assert_eq!(problems(&tenant), json!([text]));
-    assert_eq!(warned(&one, health::BACKUPS), [WEB]);
+    assert_eq!(warned(&one, Code::BackupFailing), [WEB]);
     failing(1);
 
     record(&one, "", Duty::Prune, failed());
@@ -145,6 +145,6 @@ fn failed_and_late_backups_reach_the_status_the_warnings_and_the_metrics() -> Ou
     assert_eq!([&database["type"], &database["target"]], ["database", "far"]);
     assert!(database["backup_problems"].to_string().contains("The last prune"), "{database}");
     assert!(tenant.get("/1.0/protection")?[1].is_null());
-    assert_eq!(warned(&one, health::BACKUP_TARGET), ["/1.0/backup-targets/far"]);
+    assert_eq!(warned(&one, Code::BackupTargetFailing), ["/1.0/backup-targets/far"]);
     Ok(())
 }

@@ -5,7 +5,7 @@ use super::replicas::*;
 use super::*;
 use base::id::MemberId;
 use lxd_workloads::replicas::replica_lock;
-use shared_api::health;
+use shared_api::health::Code;
 use std::fs;
 
 const FAILOVER: &str = "/1.0/protection/failover";
@@ -73,7 +73,7 @@ fn missing_data_members_and_votes_end_the_readiness() -> Outcome {
     two.ctx().ready.send_replace(true);
 
     three.power_off();
-    let text = "The cluster has no quorum without \"node1\"";
+    let text = "The cluster would lose its quorum with \"node1\"";
     wait_until_eq(|| dry_run(&two)["problem"].take(), text);
     assert_not_ready(&two, text);
     three.start();
@@ -106,7 +106,7 @@ fn a_taken_port_ranks_the_holders_and_does_not_prevent_the_takeover() -> Outcome
     for _ in 0..2 {
         one.block_on(one.ctx().tasks.run_once("failover-checks")).unwrap();
     }
-    assert_eq!(warned(&one, health::NOT_PROTECTED), [WEB]);
+    assert_eq!(warned(&one, Code::InstanceNotProtected), [WEB]);
     let metrics = one.send(one.request("GET", "/1.0/metrics"), "".into())?;
     let sample = r#"lxd_instance_failover_ready{project="default",name="web"} 0"#;
     assert!(String::from_utf8_lossy(&metrics).contains(sample));

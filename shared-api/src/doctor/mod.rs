@@ -1,6 +1,7 @@
 //! The checks of `lxc cluster doctor` and `/1.0/cluster/doctor`, which each collect the facts themselves.
 
 mod checks;
+mod members;
 mod protection;
 #[cfg(test)]
 mod tests;
@@ -12,7 +13,7 @@ use serde::Deserialize;
 
 use crate::cluster::{Member, MemberState};
 use crate::config::{self, Devices, Map};
-use crate::finding::TunnelReport;
+use crate::health::TunnelReport;
 use crate::projects::Project;
 use crate::protection::Protection;
 use crate::warnings::Warning;
@@ -66,5 +67,12 @@ impl Observed {
     pub fn new(state: MemberState, now: Timestamp) -> Self {
         let ahead = state.health.time.as_second() - now.as_second();
         Self { state, ahead }
+    }
+}
+
+impl Facts {
+    /// Returns the state of a member, if it responds.
+    fn observed(&self, name: &str) -> Option<&Observed> {
+        self.states.get(name)?.as_ref().ok()
     }
 }

@@ -3,9 +3,9 @@
 use jiff::{Timestamp, ToSpan};
 
 use super::checks::{check, unchecked};
-use super::{Facts, Instance, Observed, Unobserved};
+use super::{Facts, Observed, Unobserved};
 use crate::cluster::{Health, Member, MemberState};
-use crate::finding::TunnelReport;
+use crate::health::{Assessment, Circumstances, Code, TunnelReport};
 use crate::protection::{Failover, Protection, Replica};
 use crate::storage::Usage;
 use crate::tasks::TaskStatus;
@@ -78,6 +78,9 @@ fn an_evacuated_member_is_reported_with_the_command_that_restores_it() {
     let findings = check(&facts, NOW);
     assert_eq!(problems(&facts), ["node2 is evacuated, so it runs no instances"]);
     assert!(findings[0].solution.ends_with("lxc cluster restore node2"));
+
+    facts.members[1].message = "Partly evacuated (running instances: 1)".to_owned();
+    assert_eq!(problems(&facts), ["node2 is only partly evacuated, and still runs instances"]);
 }
 
 #[test]
@@ -85,7 +88,7 @@ fn a_standalone_server_is_checked_by_its_warnings() {
     let mut facts = Facts { members: Vec::new(), states: [].into(), ..healthy() };
     assert_eq!(problems(&facts), [""; 0]);
     facts.warnings.push(Warning {
-        kind: crate::health::DISK.to_owned(),
+        kind: Code::DatabaseDiskFull.title().to_owned(),
         severity: Severity::High,
         status: Status::New,
         entity_url: "/1.0/cluster/members/none".to_owned(),
@@ -115,13 +118,11 @@ fn members_of_the_first_release_are_not_reported_as_down() {
 fn members_that_are_down_are_named_with_their_instances() {
     let mut facts = healthy();
     facts.states.insert("node3".to_owned(), Err(Unobserved::Failed("no response".to_owned())));
-    let instance = |name: &str, location: &str| {
-        let name = name.to_owned();
-        let location = location.to_owned();
-        Instance { name, location, ..Instance::default() }
-    };
-    facts.instances = vec![instance("web", "node3"), instance("db", "node1")];
-    assert_eq!(problems(&facts), ["node3 does not respond: no response. Its instances: web"]);
+    let elsewhere = Protection { location: "node1".to_owned(), ..protected("db") };
+    facts.protection = vec![protected("web"), elsewhere];
+    assert_eq!(problems(&facts), ["node3 does not respond: no response"]);
+    assert!(matches!(&check(&facts, NOW)[0].instances[..], [only] if only.name == "web"));
+
     facts.states.insert("node2".to_owned(), Err(Unobserved::Failed("no response".to_owned())));
     assert_eq!(problems(&facts)[0], "The cluster has no majority: 1 of 3 voters respond");
 }
@@ -243,9 +244,8 @@ fn failovers_are_reported_for_a_day_or_until_they_are_acknowledged() {
         first_seen_at: NOW,
         last_seen_at: NOW,
     });
-    let expected =
-        "web failed over from node1 to node3 on 2026/12/20 09:00 UTC (loss: at most 7 seconds)";
-    assert_eq!(problems(&facts), [expected]);
+    assert_eq!(problems(&facts), ["web failed over from node1 on 2026/12/20 09:00 UTC"]);
+    assert!(check(&facts, NOW)[0].to_string().contains("to node3; at most 7 seconds"));
     assert!(check(&facts, NOW)[0].solution.ends_with("lxc warning acknowledge u1"));
     facts.warnings[0].status = Status::Acknowledged;
     assert_eq!(problems(&facts), [""; 0]);
@@ -260,8 +260,13 @@ fn outages_name_the_commands_for_instances_with_replicas() {
     }
     let findings = check(&facts, NOW);
     assert!(findings[0].solution.ends_with("lxc protect keep-running"));
-    assert_eq!(findings[1].solution, "On node2: systemctl start lxd");
-    assert!(findings[2].solution.ends_with("lxc protect failover --member node3"));
+    assert!(findings[1].solution.ends_with("start lxd there: systemctl start lxd"));
+
+    // A failover needs a quorum.
+    let command = "lxc protect failover --member node3";
+    assert!(!findings[2].solution.contains(command));
+    facts.states.insert("node2".to_owned(), healthy().states.remove("node2").unwrap());
+    assert!(check(&facts, NOW)[0].solution.contains(command));
 }
 
 #[test]
@@ -273,9 +278,28 @@ fn only_a_former_owner_that_is_down_has_to_be_started() {
     let advises =
         |facts: &Facts, text: &str| check(facts, NOW).iter().any(|one| one.solution.contains(text));
 
-    assert!(!advises(&facts, "Start node1 to get"));
+    assert!(!advises(&facts, "start lxd there"));
     assert!(advises(&facts, "lxc storage list"));
 
     facts.states.insert("node1".to_owned(), Err(Unobserved::Failed("no response".to_owned())));
-    assert!(advises(&facts, "Start node1 to get"));
+    assert!(advises(&facts, "When node1 returns, look for its newer data"));
+    assert!(!advises(&facts, "lxc storage list"));
+}
+
+#[test]
+fn an_outage_only_takes_in_the_problems_that_it_causes() {
+    let problems_of_web = vec!["No quorum".to_owned(), "A round has failed".to_owned()];
+    let mut web = Protection { problems: problems_of_web, ..protected("web") };
+    let causes = [("No quorum".to_owned(), "node1".to_owned())].into();
+    web.assessment =
+        Some(Assessment::new(&web, &Circumstances { causes, ..Circumstances::default() }));
+
+    let mut facts = Facts { protection: vec![web], ..healthy() };
+    assert_eq!(problems(&facts).len(), 2);
+
+    facts.states.insert("node1".to_owned(), Err(Unobserved::Failed("no response".to_owned())));
+    let expected =
+        ["node1 does not respond: no response", "web is not fully protected: A round has failed"];
+    assert_eq!(problems(&facts), expected);
+    assert_eq!(check(&facts, NOW)[0].effects[0].problem, "web is not fully protected: No quorum");
 }

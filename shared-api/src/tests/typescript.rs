@@ -49,7 +49,7 @@ fn visit_responses(types: &mut Declarations) {
     types.visit::<crate::events::Event>();
     types.visit::<crate::events::History>();
     types.visit::<crate::events::Lifecycle>();
-    types.visit::<crate::finding::Finding>();
+    types.visit::<crate::health::Finding>();
     types.visit::<crate::images::Image>();
     types.visit::<crate::instances::Instance>();
     types.visit::<crate::instances::InstanceFull>();

@@ -54,7 +54,7 @@ fn the_doctor_finds_every_problem_and_its_solution() -> Result<()> {
         "The certificate of the cluster expired on 2020-01-01",
         "The disk with the database of node2 is 9",
         "node4 does not respond: No heartbeat for ",
-        ". Its instances: web",
+        "Unavailable. It has no replicas",
         "node3 cannot connect to node2",
         "The clock of node3 is 3",
         "Storage pool unavailable on node3: p1: ",
@@ -119,7 +119,17 @@ fn doctor(host: &Host, program: &str) -> Result<Vec<String>> {
     ensure!(output.status.code() == Some(1), "{:?}", output.status);
     let solved = findings.iter().all(|finding| finding["solution"].as_str() != Some(""));
     ensure!(solved, "a solution is missing: {text}");
-    Ok(findings.iter().map(|one| one["problem"].as_str().unwrap_or_default().to_owned()).collect())
+    Ok(findings.iter().flat_map(texts).collect())
+}
+
+/// Returns the problem of a finding, followed by the outcomes of its instances and by its effects.
+fn texts(finding: &Value) -> Vec<String> {
+    let list = |name: &str| finding[name].as_array().into_iter().flatten();
+    let outcomes = list("instances").map(|one| &one["outcome"]);
+    let effects = list("effects").map(|one| &one["problem"]);
+
+    let all = [&finding["problem"]].into_iter().chain(outcomes).chain(effects);
+    all.map(|text| text.as_str().unwrap_or_default().to_owned()).collect()
 }
 
 /// Replaces the certificate of the cluster by one that has expired.

@@ -60,9 +60,9 @@ fn a_dead_leader_is_one_mail_and_the_loss_of_the_quorum_another() -> Result<()> 
     rack.hosts[leader].power_off()?;
     let mail = mailbox.wait_for(&format!("Subject: [lxd] Member {name} is offline"))?;
     for text in [
-        "- web: failed over to node",
+        "- web: Failed over to node",
         "seconds of data were lost",
-        "- scratch: unavailable. It has no replicas",
+        "- scratch: Unavailable. It has no replicas",
         &format!("lxc cluster remove --force {name}"),
     ] {
         ensure!(mail.contains(text), "{mail}");
@@ -74,7 +74,9 @@ fn a_dead_leader_is_one_mail_and_the_loss_of_the_quorum_another() -> Result<()> 
         others.iter().try_for_each(|index| run_task(&rack.hosts[*index], task))?;
     }
     let host = &rack.hosts[others[0]];
-    host.sh("lxc warning list | grep 'Instance failed over' && lxc warning list | grep 'Instance not protected'")?;
+    host.sh("lxc warning list | grep 'Instance failed over'")?;
+    let findings = host.sh("lxc cluster doctor | grep -v '^ '")?;
+    ensure!(findings.starts_with(&format!("{name} does not respond")), "{findings}");
     host.sh("touch $LXD_DIR/database/patch.local.sql")?;
     run_task(host, "warnings")?;
     mailbox.wait_for(&format!("Subject: [lxd] Database patch not applied on {}\n", host.name))?;

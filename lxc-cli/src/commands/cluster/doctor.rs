@@ -7,8 +7,9 @@ use jiff::Timestamp;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use shared_api::cluster::{Cluster, Member};
-use shared_api::doctor::{self, Facts, Observed, Unobserved};
-use shared_api::finding::TunnelReport;
+use shared_api::doctor::{self, Facts, Instance, Observed, Unobserved};
+use shared_api::health::TunnelReport;
+use shared_api::protection::Protection;
 use shared_api::server::Server;
 use shared_api::{extensions, paths};
 use x509_parser::prelude::{FromDer, X509Certificate};
@@ -79,20 +80,40 @@ async fn collect(client: &Client) -> anyhow::Result<Facts> {
         });
         (member.server_name.clone(), observed)
     });
-    let protection = match server.supports(extensions::PROTECTION) {
-        true => protect::of_all_projects(client).await?,
-        false => Vec::new(),
+    let states = join_all(states).await.into_iter().collect();
+    let tunnels = tunnels(client, &members).await;
+
+    let instances = paths::with_query(paths::INSTANCES, &instances);
+    let protection = async {
+        match server.supports(extensions::PROTECTION) {
+            true => protect::of_all_projects(client).await.map(Some),
+            false => Ok(None),
+        }
     };
+    let (instances, protection): (Vec<Instance>, _) =
+        tokio::try_join!(client.get(&instances), protection)?;
+
     Ok(Facts {
-        protection,
-        states: join_all(states).await.into_iter().collect(),
-        tunnels: tunnels(client, &members).await,
+        protection: protection.unwrap_or_else(|| instances.iter().map(unprotected).collect()),
+        states,
+        tunnels,
         members,
         certificate_end: end_of(&server.environment.certificate),
         projects: client.get(&all(paths::PROJECTS)).await?,
         warnings: client.get(&all(paths::WARNINGS)).await?,
-        instances: client.get(&paths::with_query(paths::INSTANCES, &instances)).await?,
+        instances,
     })
+}
+
+/// Returns the protection of an instance on a server that has neither replicas nor backups.
+fn unprotected(Instance { name, project, location, .. }: &Instance) -> Protection {
+    let name = name.clone();
+    Protection {
+        name,
+        project: project.clone(),
+        location: location.clone(),
+        ..Protection::default()
+    }
 }
 
 /// Has the members measure their tunnels. A failure does not prevent the other checks.

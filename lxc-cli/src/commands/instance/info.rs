@@ -125,8 +125,9 @@ fn protection(text: &mut String, protection: &Protection) -> std::fmt::Result {
     for problem in protect::problems(protection) {
         writeln!(text, "  Problem: {problem}")?;
     }
-    let Some(Failover { date, from, to, loss, disks_only, snapshot, pending, problem, lacks }) =
-        &protection.last_failover
+    let Some(Failover {
+        date, from, to, loss, disks_only, snapshot, pending, problem, lacks, ..
+    }) = &protection.last_failover
     else {
         return Ok(());
     };

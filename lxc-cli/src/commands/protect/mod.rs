@@ -13,9 +13,9 @@ mod suspend;
 use std::io;
 
 use clap::{Args, Subcommand};
-use shared_api::backups::Kind;
 use shared_api::config::Map;
-use shared_api::protection::{Mode, Policy, PolicyPut, Protection, Readiness, Replica};
+use shared_api::health::{Code, FailoverState};
+use shared_api::protection::{Policy, PolicyPut, Protection, Replica};
 use shared_api::{extensions, paths};
 
 use super::configured::{self, Configured, NoTarget};
@@ -125,26 +125,32 @@ pub(super) async fn of_all_projects(client: &Client) -> anyhow::Result<Vec<Prote
 
 /// Returns the way in which an instance would fail over now.
 pub(super) fn state(protection: &Protection) -> &'static str {
-    match protection {
-        Protection { kind: Kind::Volume | Kind::Database, .. } => "",
-        Protection { obstacle, .. } if !obstacle.is_empty() => "IMPOSSIBLE",
-        Protection { readiness: Some(Readiness::NotReady), .. } => "NOT READY",
-        Protection { readiness: Some(Readiness::NotChecked), .. } => "NOT CHECKED",
-        Protection { suspended_until: Some(_), .. } => "SUSPENDED",
-        Protection { guarded: true, .. } => "AUTOMATIC",
-        Protection { failover: Mode::Manual, .. } => "MANUAL",
-        Protection { count: 0, .. } => "OFF",
-        Protection { .. } => "NOT READY",
+    match protection.assessment().failover {
+        None => "",
+        Some(FailoverState::Automatic) => "AUTOMATIC",
+        Some(FailoverState::Suspended) => "SUSPENDED",
+        Some(FailoverState::Manual) => "MANUAL",
+        Some(FailoverState::InProgress) => "IN PROGRESS",
+        Some(FailoverState::Waiting) => "WAITS FOR YOU",
+        Some(FailoverState::NotReady) => "NOT READY",
+        Some(FailoverState::NotChecked) => "NOT CHECKED",
+        Some(FailoverState::Impossible) => "IMPOSSIBLE",
+        Some(FailoverState::Off) => "OFF",
     }
 }
 
-/// Returns the obstacle and the other problems of an object.
+/// Returns the problems of an object, and the command for a failover that waits.
 pub(super) fn problems(one: &Protection) -> Vec<String> {
-    let outage = (!one.outage.is_empty()).then(|| format!("It should be running: {}", one.outage));
-    let all = [&one.obstacle].into_iter().chain(&one.problems).chain(&one.backup_problems);
-    let all = all.chain(&one.forward_problems);
-    let all = all.map(String::as_str).chain(one.unprotected.then_some("Unprotected"));
-    outage.into_iter().chain(all.filter(|text| !text.is_empty()).map(str::to_owned)).collect()
+    let mut lines = Vec::new();
+    for finding in &one.assessment().findings {
+        lines.push(finding.problem.clone());
+        if finding.code == Code::FailoverWaiting {
+            lines.extend(finding.advice());
+        }
+    }
+
+    lines.extend(one.unprotected.then(|| "Unprotected".to_owned()));
+    lines
 }
 
 /// Describes the replicas of an instance, such as `node2 (4 s old)`.

@@ -1,6 +1,7 @@
 //! `lxc protect status`
 
 use anyhow::ensure;
+use shared_api::health::{Answer, Level, Survival};
 use shared_api::paths;
 use shared_api::protection::{Failover, Moment, Protection, describe_loss};
 
@@ -12,16 +13,18 @@ use crate::table::{self, Column, OutputArguments};
 /// Show the age of snapshots, replicas and backups, and name unprotected instances
 #[derive(clap::Args)]
 #[command(after_help = "States of the failover:\n  \
-    AUTOMATIC    The instance would fail over automatically, and stops if its member loses the quorum\n  \
-    SUSPENDED    It keeps running without a quorum, because of \"lxc protect suspend\"\n  \
-    MANUAL       It would fail over with \"lxc protect failover\"\n  \
-    NOT READY    It would not survive the loss of its member now\n  \
-    NOT CHECKED  A member is busy or runs an earlier release\n  \
-    IMPOSSIBLE   It depends on its host, or the cluster has fewer than three members\n  \
-    OFF          It has no replicas\n\n\
+    AUTOMATIC      The instance would fail over automatically, and stops if its member loses the quorum\n  \
+    SUSPENDED      It keeps running without a quorum, because of \"lxc protect suspend\"\n  \
+    MANUAL         It would fail over with \"lxc protect failover\"\n  \
+    IN PROGRESS    Its member is down, and the cluster is failing it over\n  \
+    WAITS FOR YOU  Its member is down, and it needs \"lxc protect failover\"\n  \
+    NOT READY      It would not survive the loss of its member now\n  \
+    NOT CHECKED    A member is busy or runs an earlier release, or the instance has raw keys\n  \
+    IMPOSSIBLE     It depends on its host, or the cluster has fewer than three members\n  \
+    OFF            It has no replicas\n\n\
     Exit codes, as for monitoring plugins:\n  \
     0  Everything is protected\n  \
-    1  An instance is unprotected, its failover is impossible or suspended, or its forward depends on one member\n  \
+    1  An instance is unprotected, its failover is impossible, suspended or cannot be checked, or its forward would fail\n  \
     2  An instance is down or not ready, or a replica, backup, restore test or prune has a problem\n  \
     3  The status could not be read")]
 pub(crate) struct Arguments {
@@ -31,6 +34,9 @@ pub(crate) struct Arguments {
     /// Show the instances and volumes of all projects
     #[arg(long)]
     all_projects: bool,
+    /// Show whether each instance survives a mistake, the loss of its host, and the loss of the cluster
+    #[arg(long)]
+    survival: bool,
     #[command(flatten)]
     output: OutputArguments,
 }
@@ -54,36 +60,40 @@ const COLUMNS: [Column<Protection>; 11] = [
     ('p', "PROBLEMS", |one| super::problems(one).join("\n")),
 ];
 
+const SURVIVAL: [Column<Protection>; 6] = [
+    ('e', "PROJECT", |one| one.project.clone()),
+    ('n', "NAME", Protection::label),
+    ('m', "MISTAKE", |one| survives(one, |all| all.mistake)),
+    ('h', "LOSS OF HOST", |one| survives(one, |all| all.loss_of_host)),
+    ('c', "LOSS OF CLUSTER", |one| survives(one, |all| all.loss_of_cluster)),
+    ('p', "PROBLEMS", |one| super::problems(one).join("\n")),
+];
+
 pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<()> {
     let all = read(ctx, &arguments).await.map_err(|error| {
         error::exit_code(Err(error), &ctx.ui);
         UNKNOWN
     })?;
-    let columns = &COLUMNS[usize::from(!arguments.all_projects)..];
+    let columns = if arguments.survival { &SURVIVAL[..] } else { &COLUMNS[..] };
+    let columns = &columns[usize::from(!arguments.all_projects)..];
     ctx.ui.data(table::render(arguments.output.format, &all, |all| table::cells(columns, all))?)?;
-    let has_unprotected = all.iter().any(|one| one.unprotected);
-    if has_unprotected {
+
+    if all.iter().any(|one| one.unprotected) {
         ctx.ui.remark(
             "Unprotected instances have no scheduled snapshots, no replicas, and no scheduled backups yet.\n\
              To attach a policy: lxc config set INSTANCE protect.policy=POLICY",
         )?;
     }
 
-    let suspension = all.iter().find_map(|one| one.suspended_until).map(clock::minute);
-    if let Some(until) = &suspension {
+    if let Some(until) = all.iter().find_map(|one| one.suspended_until).map(clock::minute) {
         ctx.ui.remark(format_args!("Automatic failovers are suspended until {until}"))?;
     }
 
-    if all.iter().any(is_critical) {
-        return Err(CRITICAL.into());
+    match all.iter().map(|one| one.assessment().level).max() {
+        Some(Level::Critical) => Err(CRITICAL.into()),
+        Some(Level::Limited | Level::Unprotected) => Err(WARNING.into()),
+        Some(Level::Protected | Level::NoCopy) | None => Ok(()),
     }
-
-    let is_limited =
-        |one: &Protection| !one.obstacle.is_empty() || !one.forward_problems.is_empty();
-    if has_unprotected || suspension.is_some() || all.iter().any(is_limited) {
-        return Err(WARNING.into());
-    }
-    Ok(())
 }
 
 async fn read(ctx: &Context, arguments: &Arguments) -> anyhow::Result<Vec<Protection>> {
@@ -104,12 +114,14 @@ async fn read(ctx: &Context, arguments: &Arguments) -> anyhow::Result<Vec<Protec
     Ok(all)
 }
 
-fn is_critical(one: &Protection) -> bool {
-    // A server of an earlier release names no problem for this state.
-    super::state(one) == "NOT READY"
-        || !one.outage.is_empty()
-        || !one.problems.is_empty()
-        || !one.backup_problems.is_empty()
+fn survives(one: &Protection, event: fn(Survival) -> Answer) -> String {
+    let answer = match one.assessment().survives.map(event) {
+        None => "",
+        Some(Answer::Yes) => "YES",
+        Some(Answer::No) => "NO",
+        Some(Answer::NotChecked) => "NOT CHECKED",
+    };
+    answer.to_owned()
 }
 
 fn age(moment: Option<Moment>) -> String {

@@ -8,8 +8,9 @@ use lxd_member::db::tables::members::Member;
 use lxd_member::error::{Error, ErrorContext, Kind, Result};
 use lxd_member::variables;
 use serde_json::Value;
-use shared_api::finding::Finding;
+use shared_api::health::{Code, Finding, Remedy};
 use shared_api::paths;
+use shared_api::terminal::shell_word;
 use std::io::ErrorKind;
 use std::process::ExitCode;
 use tokio::net::TcpListener;
@@ -29,15 +30,22 @@ pub(super) async fn run(arguments: &Doctor) -> Result<ExitCode> {
 async fn check() -> Result<Vec<Finding>> {
     let dir = variables::directory();
     if Client::new(dir.join("unix.socket"))?.get::<Value>(paths::API).await.is_ok() {
-        return Ok(vec![Finding::new("The daemon runs on this host", "lxc cluster doctor")]);
+        return Ok(vec![finding(
+            Code::NotChecked,
+            "The daemon runs on this host",
+            "",
+            "lxc cluster doctor",
+        )]);
     }
     let database = dir.join("database");
     if !database.exists() {
         return Err(Error::not_found(format_args!("{} does not exist", database.display())));
     }
     if let Some(problem) = disk::problem(&database) {
-        let solution = format!("Find the full or damaged disk: df -h {}", database.display());
-        return Ok(vec![Finding::new(format!("The daemon does not run, and {problem}"), solution)]);
+        let problem = format!("The daemon does not run, and {problem}");
+        let command = format!("df -h {}", shell_word(&database.to_string_lossy()));
+        let purpose = "Find the full or damaged disk";
+        return Ok(vec![finding(Code::DatabaseFailed, &problem, purpose, &command)]);
     }
     let member = match StoppedMember::open().await {
         Ok(member) => member,
@@ -50,25 +58,29 @@ async fn check() -> Result<Vec<Finding>> {
 
 /// Reports databases that cannot be opened.
 fn unusable(error: &Error) -> Finding {
-    let solution = match error.kind {
-        Kind::Lost => "The daemon gets a new copy from the other members: systemctl start lxd",
-        Kind::Invalid => START,
-        _ => "journalctl -u lxd --since -1h",
+    let remedy = match error.kind {
+        Kind::Lost => Remedy::command("The daemon gets a new copy from the other members", START),
+        Kind::Invalid => Remedy::command("", START),
+        _ => Remedy::log(""),
     };
-    Finding::new(error.chain(), solution)
+    Finding::new(Code::DatabaseFailed, error.chain()).with([remedy])
 }
 
 /// Reports an address of the member that this host does not have, or that another program uses.
 async fn address(own: &Member) -> Option<Finding> {
     let Member { name, address, .. } = own;
     Some(match TcpListener::bind(address).await.err()?.kind() {
-        ErrorKind::AddrNotAvailable => Finding::new(
-            format!("This host does not have the address of {name}, {address}"),
-            "Restore it, or set the new one: lxd cluster show > members.yaml; lxd cluster edit < members.yaml",
+        ErrorKind::AddrNotAvailable => finding(
+            Code::AddressUnavailable,
+            &format!("This host does not have the address of {name}, {address}"),
+            "Restore it, or set the new one",
+            "lxd cluster show > members.yaml; lxd cluster edit < members.yaml",
         ),
-        ErrorKind::AddrInUse => Finding::new(
-            format!("Another program listens at the address of {name}, {address}"),
-            "Find and stop it: ss -tlnp",
+        ErrorKind::AddrInUse => finding(
+            Code::AddressUnavailable,
+            &format!("Another program listens at the address of {name}, {address}"),
+            "Find and stop it",
+            "ss -tlnp",
         ),
         _ => return None,
     })
@@ -80,25 +92,31 @@ async fn cluster(member: &StoppedMember) -> Finding {
     let is_removed =
         |answer: &Result<bool>| answer.as_ref().is_err_and(|error| error.kind == Kind::Forbidden);
     if answers.iter().any(is_removed) {
-        return Finding::new(
-            format!("{} was removed from its cluster", member.own.name),
-            "Make it a standalone server, which can join again: systemctl start lxd && lxc cluster disable",
+        return finding(
+            Code::MemberRemoved,
+            &format!("{} was removed from its cluster", member.own.name),
+            "Make it a standalone server, which can join again",
+            "systemctl start lxd && lxc cluster disable",
         );
     }
     let (available, voters) = member.available_voters(&answers);
     if 2 * available > voters {
-        return Finding::new("The daemon does not run on this host", START);
+        return finding(Code::DaemonStopped, "The daemon does not run on this host", "", START);
     }
     let silent = member.others.iter().zip(&answers).filter(|(_, answer)| answer.is_err());
     let silent: Vec<_> =
         silent.map(|(Member { name, address, .. }, _)| format!("{name} ({address})")).collect();
-    Finding::new(
-        format!(
-            "The cluster has no majority: with this member, {available} of {voters} voters are available. No response \
-             from {}",
-            silent.join(", ")
-        ),
-        "Start lxd here and on these members: systemctl start lxd\n\
-         Only if a majority is lost for good: lxd cluster recover-from-quorum-loss",
-    )
+    let problem = format!(
+        "The cluster has no majority: with this member, {available} of {voters} voters are available. No response \
+         from {}",
+        silent.join(", ")
+    );
+
+    let recover = "lxd cluster recover-from-quorum-loss";
+    finding(Code::NoQuorum, &problem, "Start lxd here and on these members", START)
+        .with([Remedy::command("Only if a majority is lost for good", recover)])
+}
+
+fn finding(code: Code, problem: &str, purpose: &str, command: &str) -> Finding {
+    Finding::new(code, problem).with([Remedy::command(purpose, command)])
 }

@@ -20,11 +20,15 @@ pub struct Daemon {
     release: Release,
     /// The time on its clock.
     pub time: Timestamp,
+    /// The time of its start. Earlier releases omit it.
+    #[serde(default)]
+    pub started: Option<Timestamp>,
 }
 
 /// Describes this daemon.
-pub fn daemon() -> Daemon {
-    Daemon { release: release::own(), time: clock::now() }
+pub fn daemon(ctx: &Context) -> Daemon {
+    let time = clock::now();
+    Daemon { release: release::own(), time, started: time.checked_sub(ctx.started.elapsed()).ok() }
 }
 
 /// Returns the daemons that respond, including this one, by the names of their members.
@@ -33,7 +37,7 @@ pub async fn daemons(ctx: &Context) -> Result<BTreeMap<String, Daemon>> {
         let daemon = lookup::ask(ctx, &member, paths::INTERNAL_CLUSTER_DAEMON).await?;
         Some((member.name, daemon))
     });
-    let own = (ctx.events.location(), daemon());
+    let own = (ctx.events.location(), daemon(ctx));
     Ok(join_all(others).await.into_iter().flatten().chain([own]).collect())
 }
 

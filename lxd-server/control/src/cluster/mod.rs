@@ -19,7 +19,8 @@ pub use backup::{DailyBackup, back_up};
 pub use changes::ChangeLog;
 pub use daemons::{Daemon, daemon, daemons, is_upgrade_due, upgrade_status};
 pub use leader::control_loop::{
-    ControlLoop, explain_roles, require_dispensable, transfer_leadership, wait_until_stable,
+    ControlLoop, ONLINE_WITHIN, explain_roles, require_dispensable, transfer_leadership,
+    wait_until_stable,
 };
 pub use listing::{database_members, member, members, overview, raft_nodes};
 pub use membership::accept::{abandon, accept, activate, renew};

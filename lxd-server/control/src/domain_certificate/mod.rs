@@ -12,7 +12,6 @@ mod tests;
 pub(crate) use keys::{check_cluster_certificate, follow_keys};
 pub use orders::Orders;
 pub use presentation::{Presentation, present_latest};
-pub use situation::WARNING;
 
 use base::clock;
 use jiff::Timestamp;

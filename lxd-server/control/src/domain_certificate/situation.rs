@@ -10,11 +10,9 @@ use lxd_member::error::{Error, Result};
 use lxd_member::tls::Chain;
 use shared_api::config::{Map, acme, server};
 use shared_api::domain_certificate::{DomainCertificate, DomainCertificateDetails};
+use shared_api::health::{self, Code};
+use shared_api::paths;
 use shared_api::warnings::Severity;
-use shared_api::{health, paths};
-
-/// The type of the warning.
-pub const WARNING: &str = "Domain certificate problem";
 
 /// The pause after a failure, which keeps Let's Encrypt's limit of five failures in an hour.
 const BACKOFF: Backoff = Backoff::from_secs(120, 3600);
@@ -120,8 +118,8 @@ impl Situation {
             None => format!("The certificate for {domain} {}; {remedy}", expiry?),
         };
 
-        let url = paths::DOMAIN_CERTIFICATE.to_owned();
-        Some(Condition { kind: WARNING, severity, url, message, ..Condition::default() })
+        let condition = Condition::new(Code::DomainCertificateFailing, message);
+        Some(Condition { severity, ..condition }.about(paths::DOMAIN_CERTIFICATE))
     }
 }
 

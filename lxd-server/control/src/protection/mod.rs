@@ -22,4 +22,4 @@ pub use plan::remote_pools::StrandedInstance;
 pub use removal::{Removal, before_removal, delete_pool, require_rescued};
 pub use status::dry_runs::{FailoverChecks, was_ready};
 pub use status::lateness::describe_damage;
-pub use status::{conditions, list, of_this_member};
+pub use status::{after_outages, conditions, list, of_this_member};

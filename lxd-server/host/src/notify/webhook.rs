@@ -6,7 +6,8 @@ use minijinja::value::Serde;
 use minijinja::{AutoEscape, Environment, UndefinedBehavior};
 use serde::de::IgnoredAny;
 use serde_json::json;
-use shared_api::notifications::{Affected, Alert, Message};
+use shared_api::health::Affected;
+use shared_api::notifications::{Alert, Message};
 
 /// The number of instructions after which a template is stopped.
 const FUEL: u64 = 100_000;

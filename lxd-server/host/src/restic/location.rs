@@ -31,6 +31,11 @@ pub fn check_url(url: &str) -> Result<(), Error> {
     Location::parse(url).map(drop)
 }
 
+/// Returns whether the URL of a repository is a directory of the hosts.
+pub fn is_directory(url: &str) -> bool {
+    matches!(Location::parse(url), Ok(Location::Directory))
+}
+
 impl<'a> Location<'a> {
     pub(super) fn parse(url: &'a str) -> Result<Self, Error> {
         let parsed = match url.split_once(':') {

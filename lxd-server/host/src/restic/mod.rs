@@ -17,7 +17,7 @@ mod store;
 pub use check::Part;
 pub use damage::{Damage, Findings};
 pub use error::Error;
-pub use location::check_url;
+pub use location::{check_url, is_directory};
 pub(crate) use problems::Problems;
 pub use store::{NewSnapshot, Stored, Tree};
 

@@ -2,6 +2,7 @@
 
 mod backups;
 mod instances;
+mod problems;
 mod protection;
 mod tasks;
 
@@ -74,6 +75,7 @@ pub async fn text(ctx: &Context, selection: &Selection) -> Result<String> {
             online(&mut text, &members);
         }
         usage(&mut text)?;
+        problems::add(ctx, &mut text).await?;
     }
 
     instances::add(ctx, selection, &mut text).await?;

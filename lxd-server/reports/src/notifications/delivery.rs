@@ -9,6 +9,7 @@ use lxd_member::db::tables::notification_targets::Target;
 use lxd_member::db::tables::notifications::{self, Queued};
 use lxd_member::error::Result;
 use shared_api::config::{Effective, setting};
+use shared_api::health::{Code, Finding, Remedy};
 use shared_api::notifications::{Alert, Kind, Message};
 use std::time::Duration;
 use tokio::time::sleep;
@@ -108,14 +109,12 @@ async fn send_queue(ctx: &Context, target: &Target) -> Result<Option<Attempt>> {
 
 /// Returns a short message that reports a rejected one, without any of its contents.
 fn rejection_notice(ctx: &Context, rejected: &Message, reason: &str) -> Message {
+    let remedy = Remedy::command("See the open problems", "lxc warning list");
     let alert = Alert {
-        kind: "Notification rejected".to_owned(),
         severity: rejected.alerts.iter().map(|alert| alert.severity).max().unwrap_or_default(),
         since: rejected.date,
         summary: "The receiver has rejected a notification".to_owned(),
-        message: reason.to_owned(),
-        advice: vec!["See the open problems: lxc warning list".to_owned()],
-        ..Alert::default()
+        ..Finding::new(Code::NotificationRejected, reason).with([remedy]).into()
     };
     Message { dropped: rejected.dropped, ..sending::message(ctx, vec![alert]) }
 }

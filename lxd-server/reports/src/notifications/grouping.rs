@@ -13,6 +13,7 @@ use lxd_member::db::tables::notifications::{self, Alerts, key};
 use lxd_member::error::Result;
 use lxd_resources::model::cache;
 use shared_api::config::notification::Filter;
+use shared_api::health::Code;
 use shared_api::notifications::{Kind, Message};
 use shared_api::paths;
 use std::collections::HashMap;
@@ -31,7 +32,7 @@ struct Window {
     opened: Option<Instant>,
     /// The last time at which a member was being lost.
     unsettled: Option<Instant>,
-    /// The alerts that were due, but have waited for the cluster to settle.
+    /// The losses of members that were due, but have waited for the cluster to settle.
     withheld: Alerts,
 }
 
@@ -56,8 +57,9 @@ impl Windows {
             return Ok(());
         }
 
-        let situation = &cache::list(ctx, |tx, _| Ok(vec![Situation::read(tx)?])).await?[0];
-        let alerts = situation.alerts(clock::now());
+        let read = cache::list(ctx, |tx, _| Ok(vec![Situation::read(tx, clock::now())?]));
+        let situation = &read.await?[0];
+        let alerts = situation.alerts(status, clock::now());
         let is_changing = situation.is_changing(status, clock::now());
 
         for target in targets {
@@ -100,7 +102,9 @@ impl Window {
             return Some(news);
         }
 
-        self.withheld.extend(news.changes.into_iter().map(|alert| (key(&alert), alert)));
+        // Other problems come and go while instances change their members.
+        let losses = news.changes.into_iter().filter(|alert| alert.is(Code::MemberOffline));
+        self.withheld.extend(losses.map(|alert| (key(&alert), alert)));
         None
     }
 }
@@ -129,14 +133,16 @@ async fn enqueue(ctx: &Context, target: &Target, known: &Alerts, news: News) -> 
 mod tests {
     use super::*;
     use shared_api::config::Map;
-    use shared_api::notifications::Alert;
-    use shared_api::warnings::Severity;
+    use shared_api::health::Finding;
     use std::ops::Range;
 
     /// Describes the first message for an alert that is open, and a cluster that changes, during these seconds.
     fn first_message(open: Range<u64>, changing: Range<u64>) -> String {
-        let alert =
-            Open { alert: Alert { severity: Severity::High, ..Alert::default() }, is_muted: false };
+        first_message_about(Code::MemberOffline, open, changing)
+    }
+
+    fn first_message_about(code: Code, open: Range<u64>, changing: Range<u64>) -> String {
+        let alert = Open { alert: Finding::new(code, "").into(), is_muted: false };
         let start = Instant::now();
         let mut window = Window::default();
 
@@ -147,7 +153,7 @@ mod tests {
                 is_changing: changing.contains(&second),
             };
             let news = window.due(&seen, &Filter::of(&Map::new()), &Alerts::new())?;
-            Some(format!("{:?} at {second}", news.changes[0].change))
+            Some(format!("{:?} at {second}", news.changes.first()?.change))
         });
         message.unwrap_or_default()
     }
@@ -168,5 +174,10 @@ mod tests {
     #[test]
     fn a_member_that_returns_before_a_late_failover_is_still_reported() {
         assert_eq!(first_message(20..200, 0..200), "Resolved at 210");
+    }
+
+    #[test]
+    fn the_end_of_a_warning_that_was_never_announced_is_omitted() {
+        assert_eq!(first_message_about(Code::BackupFailing, 20..200, 0..200), "");
     }
 }

@@ -1,4 +1,4 @@
-//! Notifications about warnings, lost members and a lost quorum.
+//! Notifications about warnings, lost members, a lost quorum, and a `restart` of the whole cluster.
 //!
 //! The leader compares the open alerts (`situation`) with those that a target knows (`news`). After a delay (`grouping`),
 //! one write records them as known and queues a message, so a new leader neither loses nor repeats a change. It then
@@ -6,12 +6,14 @@
 
 mod delivery;
 mod grouping;
-mod losses;
 mod news;
 mod quorum;
+mod restart;
 mod sending;
 mod situation;
 pub mod targets;
+
+pub use restart::note_stop;
 
 use futures::FutureExt;
 use lxd_member::context::Context;
@@ -32,6 +34,7 @@ pub struct Notifier {
     windows: grouping::Windows,
     senders: delivery::Senders,
     quorum: quorum::Watch,
+    restart: restart::Watch,
 }
 
 impl Notifier {
@@ -42,6 +45,7 @@ impl Notifier {
             windows: grouping::Windows::default(),
             senders: delivery::Senders::default(),
             quorum: quorum::Watch::default(),
+            restart: restart::Watch::new(ctx),
         }
     }
 
@@ -55,7 +59,8 @@ impl Notifier {
         self.senders.serve(ctx, served);
 
         self.quorum.run(ctx, &status, &targets).await?;
-        self.windows.run(ctx, &status, served).await
+        self.windows.run(ctx, &status, served).await?;
+        Box::pin(self.restart.run(ctx, &status, &targets)).await
     }
 }
 

@@ -4,8 +4,8 @@ use super::situation::Open;
 use lxd_member::db::tables::notifications::{Alerts, key};
 use lxd_resources::model::names::instance_url;
 use shared_api::config::notification::Filter;
-use shared_api::health;
-use shared_api::notifications::{Affected, Alert, Change};
+use shared_api::health::{Affected, Code};
+use shared_api::notifications::{Alert, Change};
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
@@ -54,7 +54,7 @@ pub(super) fn compare(open: &[&Open], filter: &Filter, known: &Alerts, withheld:
 
     changes.retain(|alert| !is_redundant(alert, &announced));
     changes.sort_by_key(|one| {
-        (one.change == Change::Resolved, one.kind != health::OFFLINE, Reverse(one.severity))
+        (one.change == Change::Resolved, !one.is(Code::MemberOffline), Reverse(one.severity))
     });
     News { changes, announced }
 }
@@ -85,9 +85,10 @@ fn is_redundant(alert: &Alert, announced: &Alerts) -> bool {
         listed.failed_over_to.as_ref() == Some(&alert.member)
             && instance_url(&listed.project, &listed.name) == alert.entity_url
     };
-    let mut listed = announced.values().flat_map(|other| &other.instances);
+    let losses = announced.values().filter(|other| other.is(Code::MemberOffline));
+    let mut listed = losses.flat_map(|loss| &loss.instances);
 
-    alert.kind == health::FAILED_OVER && (alert.change == Change::Resolved || listed.any(is_same))
+    alert.is(Code::InstanceFailedOver) && (alert.change == Change::Resolved || listed.any(is_same))
 }
 
 #[cfg(test)]
@@ -104,12 +105,12 @@ mod tests {
     }
 
     fn loss(projects: &[&str]) -> Open {
-        let mut loss = open(health::OFFLINE, High);
+        let mut loss = open(Code::MemberOffline.title(), High);
         loss.alert.instances.extend(projects.iter().map(|project| Affected {
             project: (*project).to_owned(),
             name: "web".to_owned(),
             failed_over_to: Some("node2".to_owned()),
-            outcome: String::new(),
+            ..Affected::default()
         }));
         loss
     }
@@ -137,7 +138,7 @@ mod tests {
 
     #[test]
     fn a_failover_is_only_reported_if_the_loss_did_not_list_it() {
-        let mut failover = open(health::FAILED_OVER, Moderate);
+        let mut failover = open(Code::InstanceFailedOver.title(), Moderate);
         failover.alert.entity_url = instance_url("shop", "web");
         failover.alert.member = "node2".to_owned();
 

@@ -7,15 +7,15 @@ use base::id::{MemberId, NotificationTargetId};
 use base::limits::NOTIFICATION_BACKOFF;
 use futures::FutureExt;
 use lxd_member::context::Context;
-use lxd_member::db::Status;
 use lxd_member::db::tables::members::{self, Member};
 use lxd_member::db::tables::notification_targets::Target;
-use lxd_member::db::tables::notifications;
+use lxd_member::db::tables::{notifications, reports};
+use lxd_member::db::{Status, Tx};
 use lxd_member::error::Result;
 use lxd_workloads::replicas::terms::Terms;
 use shared_api::config::notification::Filter;
+use shared_api::health::{self, Guarding};
 use shared_api::notifications::{Alert, Kind, Message};
-use shared_api::warnings::Severity;
 use std::time::{Duration, Instant};
 use tokio_util::task::AbortOnDropHandle;
 
@@ -64,7 +64,9 @@ impl Watch {
         for target in targets.iter().filter(|target| target.kind != Kind::Heartbeat) {
             let is_due = outage >= Filter::of(&target.config).delay.min(harmless).max(OUTAGE_MIN);
             if is_due && self.reports.iter().all(|report| report.target != target.id) {
-                let alert = describe(status, &ctx.db.read_local(members::list).await?, outage);
+                let members = ctx.db.read_local(members::list).await?;
+                let guarding = ctx.db.read_local(guarding).await?;
+                let alert = describe(status, &members, outage, guarding);
                 let work = keep_sending(ctx.clone(), target.clone(), alert.clone());
                 let sender = AbortOnDropHandle::new(tokio::spawn(work.boxed()));
                 self.reports.push(Report { target: target.id, alert, sender, end: None });
@@ -110,7 +112,15 @@ async fn keep_sending(ctx: Context, target: Target, alert: Alert) {
     }
 }
 
-fn describe(status: &Status, members: &[Member], outage: Duration) -> Alert {
+fn guarding(tx: &mut Tx<'_>) -> Result<Guarding> {
+    Ok(match Terms::read(tx)?.suspended_until(clock::now()) {
+        _ if reports::guarded_members(tx)?.is_empty() => Guarding::Off,
+        Some(end) => Guarding::SuspendedUntil(end),
+        None => Guarding::On,
+    })
+}
+
+fn describe(status: &Status, members: &[Member], outage: Duration, guarding: Guarding) -> Alert {
     let names = |is_wanted: &dyn Fn(MemberId) -> bool| {
         let wanted = members.iter().filter(|member| is_wanted(member.id));
         Vec::from_iter(wanted.map(|member| member.name.as_str())).join(", ")
@@ -122,21 +132,11 @@ fn describe(status: &Status, members: &[Member], outage: Duration) -> Alert {
         false => format!("does not reach {silent}"),
     };
 
-    let advice = [
-        "Check the hosts and the network, and run \"lxc cluster doctor\".",
-        "Only if the other hosts are off, \"lxc protect keep-running\" starts the instances that have stopped.",
-        "If they are lost for good, run \"lxd cluster recover-from-quorum-loss\".",
-    ];
+    let problem = format!("{own} {cause}. Without a quorum, nothing can be changed.");
     Alert {
-        kind: "No quorum".to_owned(),
-        severity: Severity::High,
         since: clock::now() - outage,
         summary: format!("Member {own} has no quorum"),
-        message: format!(
-            "{own} {cause}. Without a quorum, nothing can be changed, and instances with automatic failover stop."
-        ),
-        advice: advice.map(str::to_owned).into(),
         member: own,
-        ..Alert::default()
+        ..health::no_quorum(problem, guarding).into()
     }
 }

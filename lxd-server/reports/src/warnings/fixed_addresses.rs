@@ -12,10 +12,7 @@ use lxd_resources::model::instance_view::{Selection, Values};
 use lxd_resources::model::{cache, names};
 use lxd_resources::networks::scoped::{self, ByNetwork};
 use shared_api::config::{Effective, device, setting};
-use shared_api::warnings::Severity;
-
-/// The type of the warnings.
-pub(super) const WITHOUT_DHCP: &str = "Fixed address without DHCP";
+use shared_api::health::Code;
 
 /// The condition of one instance.
 #[derive(Clone, PartialEq)]
@@ -51,14 +48,12 @@ fn condition(instance: &Expanded, networks: &[Object]) -> Option<Condition> {
     }
 
     let row = &instance.row;
-    (!addresses.is_empty()).then(|| Condition {
-        kind: WITHOUT_DHCP,
-        severity: Severity::Low,
-        project: row.project.clone(),
-        url: names::instance_url(&row.project, &row.name),
-        message: format!(
+    (!addresses.is_empty()).then(|| {
+        let message = format!(
             "No DHCP server assigns {}; enable ipv4.dhcp on the network, or configure the address in the instance",
             addresses.join(", ")
-        ),
+        );
+        let url = names::instance_url(&row.project, &row.name);
+        Condition::new(Code::AddressWithoutDhcp, message).about(url).in_project(&row.project)
     })
 }

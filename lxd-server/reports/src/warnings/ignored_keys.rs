@@ -13,12 +13,9 @@ use lxd_workloads::volumes;
 use shared_api::config::{
     Key, Map, effect, ignored_keys, pool, project, restrictions, server, volume,
 };
+use shared_api::health::Code;
 use shared_api::paths;
-use shared_api::warnings::Severity;
 use std::borrow::Borrow;
-
-/// The type of the warnings.
-pub(super) const IGNORED_KEYS: &str = "Configuration key without effect";
 
 /// The condition of one instance.
 #[derive(Clone, PartialEq)]
@@ -79,11 +76,8 @@ fn condition(
 }
 
 fn about(keys: &[impl Borrow<str>], project: &str, url: String) -> Option<Condition> {
-    (!keys.is_empty()).then(|| Condition {
-        kind: IGNORED_KEYS,
-        severity: Severity::Low,
-        project: project.to_owned(),
-        url,
-        message: format!("This server ignores {}", keys.join(", ")),
+    (!keys.is_empty()).then(|| {
+        let message = format!("This server ignores {}", keys.join(", "));
+        Condition::new(Code::KeyWithoutEffect, message).about(url).in_project(project)
     })
 }

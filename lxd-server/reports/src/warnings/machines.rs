@@ -9,7 +9,7 @@ use lxd_member::error::Result;
 use lxd_resources::model::cache;
 use lxd_resources::model::instance_view::{Selection, Values};
 use lxd_resources::model::names::instance_url;
-use shared_api::warnings::Severity;
+use shared_api::health::Code;
 
 #[derive(Clone, PartialEq)]
 struct Machine {
@@ -26,12 +26,12 @@ pub(super) async fn conditions(ctx: &Context) -> Vec<Condition> {
         return Vec::new();
     }
 
-    let unsupported = ctx.runtime.hypervisor().await.err().map(|message| Condition {
-        kind: "Instance type not operational",
-        severity: Severity::High,
-        message,
-        ..Condition::default()
-    });
+    let unsupported = ctx
+        .runtime
+        .hypervisor()
+        .await
+        .err()
+        .map(|message| Condition::new(Code::HypervisorMissing, message));
 
     let runtime = ctx.runtime.clone();
     let running =
@@ -39,15 +39,11 @@ pub(super) async fn conditions(ctx: &Context) -> Vec<Condition> {
     let running = running.await.unwrap_or_default();
     let paused = machines.iter().filter_map(|Machine { id, project, name }| {
         let error = running.get(id)?.disk_error.as_ref()?;
-        Some(Condition {
-            kind: "Instance paused by a disk error",
-            severity: Severity::High,
-            url: instance_url(project, name),
-            project: project.clone(),
-            message: format!(
-                "{error}. Instance \"{name}\" continues when its disks accept writes again, or else needs a forced restart"
-            ),
-        })
+        let message = format!(
+            "{error}. Instance \"{name}\" continues when its disks accept writes again, or else needs a forced restart"
+        );
+        let condition = Condition::new(Code::InstancePaused, message);
+        Some(condition.about(instance_url(project, name)).in_project(project))
     });
     paused.chain(unsupported).collect()
 }

@@ -4,10 +4,8 @@ use lxd_member::context::Context;
 use lxd_member::db::tables::notification_targets::{self, Target};
 use lxd_member::db::tables::warnings::Condition;
 use lxd_resources::model::cache;
+use shared_api::health::Code;
 use shared_api::paths;
-use shared_api::warnings::Severity;
-
-pub(super) const FAILING: &str = "Notification target failing";
 
 pub(super) async fn conditions(ctx: &Context) -> Vec<Condition> {
     let targets = cache::list(ctx, |tx, _| notification_targets::list(tx)).await;
@@ -15,11 +13,6 @@ pub(super) async fn conditions(ctx: &Context) -> Vec<Condition> {
 }
 
 fn condition(target: &Target) -> Option<Condition> {
-    Some(Condition {
-        kind: FAILING,
-        severity: Severity::Moderate,
-        url: paths::of_target(paths::NOTIFICATION_TARGET, &target.name),
-        message: target.error()?.to_owned(),
-        ..Condition::default()
-    })
+    let url = paths::of_target(paths::NOTIFICATION_TARGET, &target.name);
+    Some(Condition::new(Code::NotificationFailing, target.error()?).about(url))
 }

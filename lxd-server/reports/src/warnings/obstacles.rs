@@ -7,7 +7,6 @@ use lxd_resources::model::member;
 use lxd_resources::networks::{host_names, ovn};
 use shared_api::address::Address;
 use shared_api::paths;
-use shared_api::warnings::Severity;
 
 /// Returns the obstacles on this host. `joining` is the address of a server that is not yet a member, or empty.
 pub async fn obstacles(ctx: &Context, joining: &str) -> Vec<Obstacle> {
@@ -24,12 +23,9 @@ pub async fn obstacles(ctx: &Context, joining: &str) -> Vec<Obstacle> {
 
 /// Returns a condition for each obstacle.
 pub(super) async fn conditions(ctx: &Context) -> Vec<Condition> {
-    let condition = |obstacle: Obstacle| Condition {
-        kind: obstacle.kind,
-        severity: Severity::High,
-        url: obstacle.network.as_ref().map_or_else(|| paths::API.to_owned(), paths::network),
-        message: obstacle.to_string(),
-        ..Condition::default()
+    let condition = |obstacle: Obstacle| {
+        let url = obstacle.network.as_ref().map_or_else(|| paths::API.to_owned(), paths::network);
+        Condition::new(obstacle.code, obstacle.to_string()).about(url)
     };
     obstacles(ctx, "").await.into_iter().map(condition).collect()
 }

@@ -7,11 +7,7 @@ use lxd_member::db::tables::warnings::Condition;
 use lxd_member::error::Result;
 use lxd_resources::model::placement::{self, Group, Groups};
 use lxd_resources::model::{cache, names};
-use shared_api::warnings::Severity;
-
-/// The types of the warnings.
-pub(super) const MISSING: &str = "Placement group missing";
-pub(super) const VIOLATED: &str = "Placement group violated";
+use shared_api::health::Code;
 
 /// Returns the conditions of all groups. A standalone server has none, because groups have no effect there.
 pub(super) async fn conditions(ctx: &Context) -> Vec<Condition> {
@@ -28,24 +24,15 @@ fn read(tx: &mut Tx<'_>) -> Result<Vec<Condition>> {
 }
 
 fn violated(group: &Group) -> Option<Condition> {
-    Some(Condition {
-        kind: VIOLATED,
-        severity: Severity::Moderate,
-        project: group.project.clone(),
-        url: placement::url(&group.project, &group.name),
-        message: format!(
-            "{}; run \"lxc cluster rebalance\" when enough members are available",
-            group.violation()?
-        ),
-    })
+    let violation = group.violation()?;
+    let message =
+        format!("{violation}; run \"lxc cluster rebalance\" when enough members are available");
+    let url = placement::url(&group.project, &group.name);
+    Some(Condition::new(Code::PlacementViolated, message).about(url).in_project(&group.project))
 }
 
-fn missing(instance: &Grouped) -> Condition {
-    Condition {
-        kind: MISSING,
-        severity: Severity::Low,
-        project: instance.project.clone(),
-        url: names::instance_url(&instance.project, &instance.name),
-        message: placement::describe_missing(&instance.project, &instance.group),
-    }
+fn missing(Grouped { project, name, group, .. }: &Grouped) -> Condition {
+    let message = placement::describe_missing(project, group);
+    let url = names::instance_url(project, name);
+    Condition::new(Code::PlacementGroupMissing, message).about(url).in_project(project)
 }

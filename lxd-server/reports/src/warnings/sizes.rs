@@ -14,8 +14,8 @@ use lxd_resources::model::instance_view::{Selection, Values};
 use lxd_resources::model::root_disk::RootDisk;
 use lxd_resources::pools;
 use shared_api::config::device::get;
+use shared_api::health::Code;
 use shared_api::paths;
-use shared_api::warnings::Severity;
 
 /// A root disk that has a size.
 #[derive(Clone, PartialEq)]
@@ -37,15 +37,12 @@ pub(super) async fn conditions(ctx: &Context) -> Vec<Condition> {
     let names =
         names.filter(|name| custom.contains(name) || roots.iter().any(|root| root.pool == *name));
 
-    let condition = |name: String| Condition {
-        kind: "Volume size not enforced",
-        severity: Severity::Moderate,
-        url: paths::storage_pool(&name),
-        message: format!(
+    let condition = |name: String| {
+        let message = format!(
             "The \"size\" of root disks and volumes in storage pool \"{name}\" is not enforced, because its \
              file system has no project quotas"
-        ),
-        ..Condition::default()
+        );
+        Condition::new(Code::SizeNotEnforced, message).about(paths::storage_pool(&name))
     };
     names.map(condition).collect()
 }

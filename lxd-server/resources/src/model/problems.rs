@@ -3,6 +3,7 @@
 use super::shared;
 use lxd_member::context::Context;
 use parking_lot::Mutex;
+use shared_api::health::Code;
 use shared_api::paths;
 use std::collections::BTreeMap;
 
@@ -69,11 +70,11 @@ struct Found {
     objects: BTreeMap<&'static str, Vec<(String, String)>>,
 }
 
-/// Returns the type of the warnings about objects of a collection that could not be started.
-pub fn unavailable(collection: &str) -> &'static str {
+/// Returns the code of the warnings about objects of a collection that could not be started.
+pub fn unavailable(collection: &str) -> Code {
     match collection {
         // The problems of instances are those of their interfaces.
-        paths::NETWORKS | paths::INSTANCES => "Network unavailable",
-        _ => "Storage pool unavailable",
+        paths::NETWORKS | paths::INSTANCES => Code::NetworkUnavailable,
+        _ => Code::PoolUnavailable,
     }
 }

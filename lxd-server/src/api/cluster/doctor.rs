@@ -7,7 +7,7 @@ use lxd_member::access::{Action, Caller};
 use lxd_member::context::Context;
 use lxd_member::error::Result;
 use lxd_reports::doctor;
-use shared_api::finding::Finding;
+use shared_api::health::Finding;
 use shared_api::paths;
 
 /// Returns the routes of this module.

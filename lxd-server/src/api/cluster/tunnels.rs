@@ -8,7 +8,7 @@ use lxd_member::access::Action;
 use lxd_member::context::Context;
 use lxd_member::error::Result;
 use lxd_resources::networks::probe::{self, Answer, Answers, Request};
-use shared_api::finding::TunnelReport;
+use shared_api::health::TunnelReport;
 use shared_api::paths;
 
 /// Returns the routes of this module.

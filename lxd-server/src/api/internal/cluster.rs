@@ -40,8 +40,8 @@ async fn accept(
     cluster::accept(&ctx, fingerprint(&joiner)?, &request).await.map(Sync)
 }
 
-async fn daemon() -> Sync<cluster::Daemon> {
-    Sync(cluster::daemon())
+async fn daemon(State(ctx): State<Context>) -> Sync<cluster::Daemon> {
+    Sync(cluster::daemon(&ctx))
 }
 
 async fn preflight(

@@ -1,7 +1,7 @@
 //! The doctor of a single server.
 
 use serde_json::json;
-use shared_api::finding::Finding;
+use shared_api::health::Finding;
 use shared_api::paths;
 
 use super::{SOCKET, remote, server, trust};

@@ -15,7 +15,7 @@ use lxd_resources::model::expand::{self, Expanded};
 use lxd_resources::model::names::instance_url;
 use parking_lot::MutexGuard;
 use shared_api::config::{Effective, setting};
-use shared_api::health;
+use shared_api::health::Code;
 use shared_api::warnings::Severity;
 use std::collections::BTreeMap;
 use std::fs;
@@ -99,18 +99,20 @@ pub async fn conditions(ctx: &Context) -> Result<Vec<Condition>> {
     let mut all = Vec::new();
     for (id, Restart { reason, delay, .. }) in recent {
         let row = ctx.db.read_local(|tx| instances::by_id(tx, id)).await?;
-        all.extend(row.filter(|row| row.node == ctx.node.id()).map(|row| Condition {
-            kind: health::RESTARTED,
-            severity: if delay < START_BACKOFF.max { Severity::Moderate } else { Severity::High },
-            url: instance_url(&row.project, &row.name),
-            project: row.project,
-            message: match delay.as_secs() {
-                0 => reason,
-                seconds => format!(
-                    "{reason}. It keeps ending, so its start is delayed by {seconds} seconds"
-                ),
-            },
-        }));
+        let Some(row) = row.filter(|row| row.node == ctx.node.id()) else { continue };
+
+        let message = match delay.as_secs() {
+            0 => reason,
+            seconds => {
+                format!("{reason}. It keeps ending, so its start is delayed by {seconds} seconds")
+            }
+        };
+        let url = instance_url(&row.project, &row.name);
+        let mut condition = Condition::new(Code::InstanceRestarted, message);
+        if delay >= START_BACKOFF.max {
+            condition.severity = Severity::High;
+        }
+        all.push(condition.about(url).in_project(row.project));
     }
     Ok(all)
 }

@@ -13,8 +13,7 @@ use lxd_member::tasks::{GUARDING, WARNINGS};
 use lxd_resources::model::names::instance_url;
 use parking_lot::MutexGuard;
 use serde::{Deserialize, Serialize};
-use shared_api::health;
-use shared_api::warnings::Severity;
+use shared_api::health::Code;
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::PathBuf;
@@ -127,20 +126,17 @@ pub fn reasons(ctx: &Context) -> BTreeMap<InstanceId, String> {
 pub async fn conditions(ctx: &Context) -> Result<Vec<Condition>> {
     let mut all = Vec::new();
     for (id, message) in reasons(ctx) {
-        let kind = match cause(ctx, id) {
-            Some(Cause::Crash(_)) => health::CRASHED,
-            Some(Cause::FailedStart(_)) => health::FAILED_START,
+        let code = match cause(ctx, id) {
+            Some(Cause::Crash(_)) => Code::InstanceCrashed,
+            Some(Cause::FailedStart(_)) => Code::InstanceStartFailed,
             // The warning about a restart outlasts its outage.
             Some(Cause::Restart(_)) | None => continue,
         };
 
         let row = ctx.db.read_local(|tx| instances::by_id(tx, id)).await?;
-        all.extend(row.filter(|row| row.node == ctx.node.id()).map(|row| Condition {
-            kind,
-            severity: Severity::Moderate,
-            url: instance_url(&row.project, &row.name),
-            project: row.project,
-            message,
+        all.extend(row.filter(|row| row.node == ctx.node.id()).map(|row| {
+            let url = instance_url(&row.project, &row.name);
+            Condition::new(code, message).about(url).in_project(row.project)
         }));
     }
     Ok(all)

@@ -11,7 +11,7 @@ import { Card, Facts } from "../../ui/layout";
 import { MemberLink } from "../../ui/links";
 import { Loaded, Notice } from "../../ui/status";
 import { protect } from "../protection/actions";
-import { ageOf, failoverOf, problemsOf, replicasOf } from "../protection/verdict";
+import { ageOf, failoverOf, problemsOf, replicasOf, survives } from "../protection/verdict";
 import { Graphs } from "../usage/graphs";
 import { addressesOf, typeOf } from "./facts";
 
@@ -70,6 +70,9 @@ function ProtectionFacts({ one }: { one: Protection }): JSX.Element {
       ))}
       <Facts
         facts={{
+          "Survives a mistake": survives(one, "mistake"),
+          "Survives its host": survives(one, "loss_of_host"),
+          "Survives the cluster": survives(one, "loss_of_cluster"),
           Policy: one.policy,
           "Last snapshot": ageOf(one.last_snapshot),
           "Last backup": ageOf(one.last_backup),

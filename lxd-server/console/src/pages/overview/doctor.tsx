@@ -1,6 +1,6 @@
 import type { JSX } from "preact";
 import type { Finding } from "../../api/types";
-import { withoutPrecision } from "../../lib/format";
+import { qualified, withoutPrecision } from "../../lib/format";
 import { isCurrent, type Result, useQuery } from "../../state/query";
 import { Code } from "../../ui/code";
 import { Card } from "../../ui/layout";
@@ -22,11 +22,8 @@ export function Doctor(): JSX.Element {
     }
     return (
       <ul class="list">
-        {findings.map(({ problem, solution }) => (
-          <li key={problem} class="stack">
-            <Notice tone="warning">{withoutPrecision(problem)}</Notice>
-            {solution && <Code label="Remedy" text={solution} />}
-          </li>
+        {findings.map((finding) => (
+          <Item key={finding.problem} finding={finding} />
         ))}
       </ul>
     );
@@ -36,5 +33,21 @@ export function Doctor(): JSX.Element {
     <Card title="Doctor" actions={<code class="muted">lxc cluster doctor</code>}>
       <Loaded result={result}>{list}</Loaded>
     </Card>
+  );
+}
+
+function Item({ finding }: { finding: Finding }): JSX.Element {
+  const { problem, solution, instances = [], effects = [] } = finding;
+  const consequences = [
+    ...instances.map((one) => `${qualified(one)}: ${one.outcome}`),
+    ...effects.map((effect) => effect.problem),
+  ];
+
+  return (
+    <li class="stack">
+      <Notice tone="warning">{withoutPrecision(problem)}</Notice>
+      {consequences.length > 0 && <small class="lines">{consequences.join("\n")}</small>}
+      {solution && <Code label="Remedy" text={solution} />}
+    </li>
   );
 }

@@ -7,7 +7,7 @@ import { isCurrent, type Result } from "../../state/query";
 import { canObserve } from "../../state/rights";
 import { Badge, type Tone } from "../../ui/status";
 import { spareVoters } from "../cluster/quorum";
-import { hasCopy, problemsOf } from "../protection/verdict";
+import { levelOf, needsAttention } from "../protection/verdict";
 import { useDoctor } from "./doctor";
 
 interface Summary {
@@ -100,7 +100,7 @@ function ofInstances(instances: Instance[]): Summary {
 function ofProtection(all: Protection[]): Summary {
   const instances = all.filter((one) => one.type === "instance");
   const unprotected = instances.filter((one) => one.unprotected).length;
-  const troubled = all.filter((one) => problemsOf(one).length > 0).length;
+  const troubled = all.filter(needsAttention).length;
   const figure = `${instances.length - unprotected} of ${instances.length}`;
 
   if (troubled > 0) {
@@ -109,7 +109,7 @@ function ofProtection(all: Protection[]): Summary {
   if (unprotected > 0) {
     return { figure, tone: "warning", note: `${unprotected} unprotected` };
   }
-  if (!instances.every(hasCopy)) {
+  if (instances.some((one) => levelOf(one) === "no-copy")) {
     return { figure, tone: "neutral", note: "First copy pending" };
   }
   return instances.length > 0

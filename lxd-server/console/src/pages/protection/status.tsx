@@ -10,7 +10,15 @@ import { InstanceLink } from "../../ui/links";
 import { Badge, Empty, Loaded } from "../../ui/status";
 import { type Column, Table } from "../../ui/table";
 import { PROTECTION_TABS } from "../tabs";
-import { ageOf, failoverOf, hasCopy, problemsOf, replicasOf, subjectName } from "./verdict";
+import {
+  ageOf,
+  failoverOf,
+  levelOf,
+  needsAttention,
+  problemsOf,
+  replicasOf,
+  subjectName,
+} from "./verdict";
 
 export function ProtectionPage(): JSX.Element {
   const result = useProtection();
@@ -80,19 +88,18 @@ function age(
 }
 
 function urgency(one: Protection): number {
-  if (problemsOf(one).length > 0) {
+  if (needsAttention(one)) {
     return 0;
   }
   return one.unprotected ? 1 : 2;
 }
 
 function Verdict({ one, isChecked }: { one: Protection; isChecked: boolean }): JSX.Element {
-  const problems = problemsOf(one);
-  if (problems.length > 0) {
+  if (needsAttention(one)) {
     return (
       <>
         <Badge tone="bad">Needs attention</Badge>
-        <small class="lines">{problems.join("\n")}</small>
+        <small class="lines">{problemsOf(one).join("\n")}</small>
       </>
     );
   }
@@ -103,7 +110,7 @@ function Verdict({ one, isChecked }: { one: Protection; isChecked: boolean }): J
     return <Badge tone="neutral">Not checked</Badge>;
   }
 
-  return hasCopy(one) ? (
+  return levelOf(one) === "protected" ? (
     <Badge tone="good">Protected</Badge>
   ) : (
     <Badge tone="neutral">No copy yet</Badge>

@@ -1,6 +1,15 @@
-// The status of protection in words, with the rules of `lxc protect status`.
+// The server's assessment of protection in words.
 
-import type { Moment, Protection, Replica, Subject } from "../../api/types";
+import type {
+  Answer,
+  FailoverState,
+  Level,
+  Moment,
+  Protection,
+  Replica,
+  Subject,
+  Survival,
+} from "../../api/types";
 import { date, duration, qualified } from "../../lib/format";
 
 export function subjectName(
@@ -12,39 +21,42 @@ export function subjectName(
   return subject.type === "volume" ? `${subject.pool}/${qualified(subject)}` : qualified(subject);
 }
 
-export function failoverOf(one: Protection): string {
-  if (one.type !== "instance") {
-    return "";
-  }
+const FAILOVER_STATES: Record<FailoverState, string> = {
+  automatic: "Automatic",
+  suspended: "Suspended",
+  manual: "Manual",
+  "in-progress": "In progress",
+  waiting: "Waits for you",
+  "not-ready": "Not ready",
+  "not-checked": "Not checked",
+  impossible: "Impossible",
+  off: "Off",
+};
+const ANSWERS: Record<Answer, string> = { yes: "Yes", no: "No", "not-checked": "Not checked" };
 
-  const rules = {
-    Impossible: one.obstacle,
-    "Not ready": one.readiness === "not-ready",
-    "Not checked": one.readiness === "not-checked",
-    Suspended: one.suspended_until,
-    Automatic: one.guarded,
-    Manual: one.failover === "manual",
-    Off: one.count === 0,
-  };
-  return Object.entries(rules).find(([, applies]) => applies)?.[0] ?? "Not ready";
+export function levelOf(one: Protection): Level {
+  return one.assessment?.level ?? "critical";
 }
 
-/** Returns every reason why the protection cannot be reported as fine. */
-export function problemsOf(one: Protection): string[] {
-  const problems = [
-    one.outage && `It should be running: ${one.outage}`,
-    one.obstacle,
-    one.problems,
-    one.backup_problems,
-    one.forward_problems,
-    one.suspended_until && `Failovers are suspended until ${date(one.suspended_until)}`,
-  ]
-    .flat()
-    .filter((text): text is string => Boolean(text));
+export function needsAttention(one: Protection): boolean {
+  return ["limited", "critical"].includes(levelOf(one));
+}
 
-  const failover = failoverOf(one);
-  return problems.length === 0 && failover.startsWith("Not")
-    ? [`The failover is ${failover.toLowerCase()}`]
+export function failoverOf({ assessment }: Protection): string {
+  return assessment?.failover ? FAILOVER_STATES[assessment.failover] : "";
+}
+
+export function survives({ assessment }: Protection, event: keyof Survival): string {
+  return assessment?.survives ? ANSWERS[assessment.survives[event]] : "";
+}
+
+/** Returns the problems, the command for a failover that waits, and the end of a suspension. */
+export function problemsOf({ assessment, suspended_until }: Protection): string[] {
+  const problems = (assessment?.findings ?? []).map(({ code, problem, solution }) =>
+    code === "failover-waiting" ? `${problem}. ${solution}` : problem,
+  );
+  return suspended_until
+    ? [...problems, `Failovers are suspended until ${date(suspended_until)}`]
     : problems;
 }
 
@@ -66,14 +78,4 @@ function stateOf({ age, current }: Replica, isSynchronous = false): string {
     return "incomplete";
   }
   return `${isSynchronous ? "stale, " : ""}${duration(age)} old`;
-}
-
-/** Returns whether a schedule has already had an effect. */
-export function hasCopy(one: Protection): boolean {
-  return Boolean(
-    one.last_backup ||
-      one.last_snapshot ||
-      one.readiness === "ready" ||
-      one.replicas.some((replica) => replica.taken_at),
-  );
 }

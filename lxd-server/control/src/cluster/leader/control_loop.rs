@@ -35,7 +35,7 @@ const POLL: Duration = Duration::from_millis(500);
 /// Time limit for one step, after which the next iteration starts.
 const STEP_TIMEOUT: Duration = Duration::from_secs(5);
 /// A member that responded within this time is online.
-const ONLINE_WITHIN: Duration = Duration::from_secs(3);
+pub const ONLINE_WITHIN: Duration = Duration::from_secs(3);
 /// Time for which a witness keeps the leadership. If the other members cannot reach each other, they elect it again after
 /// each transfer, and some of them can only use the database while it leads.
 const WITNESS_TERM: Duration = Duration::from_secs(5);

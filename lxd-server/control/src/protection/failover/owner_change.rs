@@ -81,6 +81,7 @@ impl Handover {
             loss: taken.map_or(0, |taken| seconds_since(taken, self.date)),
             snapshot: String::new(),
             pending: true,
+            acknowledged: false,
             problem: problems.join(". "),
             lacks: arrival.lacks.clone(),
             disks_only: replica.is_some_and(|one| scope.is_mirrored(one)),

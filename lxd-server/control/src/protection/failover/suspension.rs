@@ -19,9 +19,9 @@ use lxd_resources::model::{cache, member};
 use lxd_workloads::replicas::lease;
 use lxd_workloads::replicas::terms::Terms;
 use replicated_sqlite::leases::{LEASE, Lengths};
+use shared_api::health::{self, Code};
+use shared_api::paths;
 use shared_api::protection::{Protection, Suspension};
-use shared_api::warnings::Severity;
-use shared_api::{health, paths};
 use std::collections::HashMap;
 use std::time::Duration;
 
@@ -59,15 +59,8 @@ pub async fn condition(ctx: &Context) -> Option<Condition> {
         cache::list(ctx, |tx, _| Ok(Vec::from_iter(leases::suspension(tx)?))).await.ok()?;
     let until = stored.first().filter(|until| **until > clock::now())?;
 
-    Some(Condition {
-        kind: health::SUSPENDED,
-        severity: Severity::Low,
-        message: format!(
-            "Automatic failovers are suspended until {}",
-            until.strftime("%Y/%m/%d %H:%M UTC")
-        ),
-        ..Condition::default()
-    })
+    let message = format!("Automatic failovers are suspended until {}", health::minute(*until));
+    Some(Condition::new(Code::FailoverSuspended, message))
 }
 
 /// The terms, and the leases that the members have recorded.
@@ -88,7 +81,6 @@ impl Leases {
     /// Adds the suspension to the status of an instance, and the ways in which its owner's lease departs from the terms.
     pub(crate) fn describe(&self, shown: &mut Protection, owner: &Member, now: Timestamp) {
         let Some(lengths) = self.lengths.get(&owner.id).filter(|_| shown.guarded) else { return };
-        let usual = self.terms.timing.lease;
 
         if self.terms.awaits_upgrade {
             let text = "cluster.failover_time has no effect until all members are upgraded";
@@ -101,9 +93,15 @@ impl Leases {
             None => {}
         }
 
-        if !owner.online && lengths.bound > usual.max(LEASE) {
+        if !owner.online && self.is_long(owner.id) {
             shown.problems.push(long_lease_of(&owner.name));
         }
+    }
+
+    /// Returns whether the lease of a member outlasts the usual one, so that only a forced failover is possible.
+    pub(crate) fn is_long(&self, node: MemberId) -> bool {
+        let usual = self.terms.timing.lease.max(LEASE);
+        self.lengths.get(&node).is_some_and(|lengths| lengths.bound > usual)
     }
 }
 

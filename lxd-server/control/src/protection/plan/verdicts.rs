@@ -209,7 +209,7 @@ impl<'a> Outlook<'a> {
         let votes =
             |one: &&Member| one.online && one.id != row.node && self.voters.contains(&one.id);
         let has_quorum = self.members.iter().filter(votes).count() > self.voters.len() / 2;
-        (!has_quorum).then(|| format!("The cluster has no quorum without \"{}\"", row.member))
+        (!has_quorum).then(|| format!("The cluster would lose its quorum with \"{}\"", row.member))
     }
 
     /// Returns the reason why the leader would not act on the owner's last report as it should.

@@ -1,8 +1,10 @@
 //! The snapshots, backups and restore tests of instances, custom volumes and the database, and their problems.
 
 use super::lateness::{Errors, Work};
+use super::view::{Draft, View};
 use crate::protection::plan::seconds_since;
 use base::id::{MemberId, VolumeId};
+use host::restic;
 use jiff::Timestamp;
 use lxd_member::db::Tx;
 use lxd_member::db::tables::backup_records::{self, Duty, Key, Record};
@@ -19,6 +21,7 @@ use shared_api::config::protect::{Backups, POLICY, SCHEDULE, TEST_SCHEDULE, is_p
 use shared_api::config::restrictions::{Restrictions, Subject};
 use shared_api::config::target::Settings;
 use shared_api::config::{Map, Schedule, device};
+use shared_api::health::Circumstances;
 use shared_api::protection::{Moment, Protection};
 use std::collections::{HashMap, HashSet};
 
@@ -28,13 +31,20 @@ pub(crate) struct Coverage {
     known: Protection,
     snapshot: Option<Timestamp>,
     has_snapshot_schedule: bool,
+    has_backup_on_server: bool,
     work: Vec<Work>,
 }
 
 impl Coverage {
-    /// Returns the name of the object's member.
-    pub(crate) fn location(&self) -> &str {
-        &self.known.location
+    /// Returns the protection without replicas, with the members of a view.
+    pub(super) fn draft(&self, view: &View, errors: Errors) -> Draft {
+        let is_online = view.is_online(&self.known.location);
+        let known = Circumstances {
+            is_down: !is_online,
+            has_backup_on_server: self.has_backup_on_server,
+            ..Circumstances::default()
+        };
+        Draft { shown: self.show(view.now, is_online, errors), known }
     }
 
     pub(crate) fn can_have_problems(&self) -> bool {
@@ -144,7 +154,13 @@ impl Facts {
                 target: target.name.clone(),
                 ..Protection::default()
             };
-            Coverage { known, snapshot: None, has_snapshot_schedule: false, work: work.collect() }
+            Coverage {
+                known,
+                snapshot: None,
+                has_snapshot_schedule: false,
+                has_backup_on_server: false,
+                work: work.collect(),
+            }
         };
         self.targets.iter().map(coverage).filter(|one| !one.work.is_empty()).collect()
     }
@@ -176,8 +192,20 @@ impl Facts {
             known,
             snapshot: self.snapshots.get(&id).and_then(|date| date.parse().ok()),
             has_snapshot_schedule: !dates::schedule(&config).is_never(),
+            has_backup_on_server: self.has_backup_on_server(id),
             work: self.work(id, backups),
         }
+    }
+
+    fn has_backup_on_server(&self, id: VolumeId) -> bool {
+        let is_server = |key: &Key| {
+            self.targets.iter().any(|one| one.id == key.target && !restic::is_directory(&one.url))
+        };
+
+        let mut records = self.records.get(&Some(id)).into_iter().flatten();
+        records.any(|(key, record)| {
+            key.duty == Duty::Backup && record.succeeded.is_some() && is_server(key)
+        })
     }
 
     /// Returns a problem for each target in which backups of an object are damaged.

@@ -1,26 +1,56 @@
 //! The regular dry run of this member's failover. Warnings and metrics use its result, so they send no requests.
 
 use crate::protection::plan::verdicts::{Verdict, is_meant_to_fail_over};
-use crate::protection::plan::{self, IfTied};
+use crate::protection::plan::{self, IfTied, Step};
 use crate::protection::shared;
 use base::id::InstanceId;
 use lxd_member::context::Context;
+use lxd_member::db::tables::members::Member;
 use lxd_member::error::Result;
 use lxd_member::tasks::Task;
 use lxd_workloads::replicas::scope;
 use parking_lot::MutexGuard;
 use shared_api::protection::Readiness;
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
 /// The task that plans the failover of this member's instances.
 pub struct FailoverChecks;
 
-/// The result of the latest dry run for one instance.
+/// The result of a dry run for one instance.
+#[derive(Clone, Default)]
+pub(crate) struct DryRun {
+    pub verdict: Verdict,
+    /// The silent member that explains a problem, by the text of the problem.
+    pub causes: BTreeMap<String, String>,
+}
+
+/// The latest dry run for one instance.
 pub(crate) struct Checked {
-    verdict: Verdict,
+    dry_run: DryRun,
     /// Whether the previous run has found problems, too.
     is_lasting: bool,
+}
+
+impl DryRun {
+    /// Returns the result of a step that was planned with these members.
+    pub(crate) fn of(step: &Step, members: &[Member]) -> Self {
+        let Step { scope, reason, loss_of_quorum, verdict, .. } = step;
+        let silent = || members.iter().filter(|member| !member.online);
+        let has_data = |member: &&Member| {
+            scope.has_remains_on(member.id)
+                || scope.replicas.iter().any(|one| one.node == member.id)
+        };
+
+        let mut causes = BTreeMap::new();
+        if let Some(holder) = silent().find(has_data) {
+            causes.insert(reason.clone(), holder.name.clone());
+        }
+        if let Some((text, member)) = loss_of_quorum.as_ref().zip(silent().next()) {
+            causes.insert(text.clone(), member.name.clone());
+        }
+        Self { verdict: verdict.clone(), causes }
+    }
 }
 
 impl Task<Context> for FailoverChecks {
@@ -31,13 +61,16 @@ impl Task<Context> for FailoverChecks {
         let own = scope::own(ctx).await?;
         let scopes = own.iter().filter(|scope| is_meant_to_fail_over(scope)).cloned().collect();
         let steps = plan::plan(ctx, scopes, IfTied::Stay).await?;
+        let members =
+            if steps.is_empty() { Vec::new() } else { plan::present_members(ctx).await? };
 
         let mut results = results(ctx);
         let former = std::mem::take(&mut *results);
         for step in steps {
             let id = step.scope.id();
-            let is_lasting = former.get(&id).is_some_and(|one| !one.verdict.problems.is_empty());
-            results.insert(id, Checked { verdict: step.verdict, is_lasting });
+            let is_lasting =
+                former.get(&id).is_some_and(|one| !one.dry_run.verdict.problems.is_empty());
+            results.insert(id, Checked { dry_run: DryRun::of(&step, &members), is_lasting });
         }
         Ok(())
     }
@@ -45,13 +78,13 @@ impl Task<Context> for FailoverChecks {
 
 /// Returns whether an instance was ready to fail over at its last check.
 pub fn was_ready(ctx: &Context, id: InstanceId) -> Option<bool> {
-    Some(results(ctx).get(&id)?.verdict.readiness == Some(Readiness::Ready))
+    Some(results(ctx).get(&id)?.dry_run.verdict.readiness == Some(Readiness::Ready))
 }
 
-/// Returns the last verdict on an instance, unless its problems are new. Those of a first round or a move pass.
-pub(crate) fn lasting(ctx: &Context, id: InstanceId) -> Verdict {
+/// Returns the last dry run for an instance, unless its problems are new. Those of a first round or a move pass.
+pub(crate) fn lasting(ctx: &Context, id: InstanceId) -> DryRun {
     let results = results(ctx);
-    results.get(&id).filter(|one| one.is_lasting).map(|one| one.verdict.clone()).unwrap_or_default()
+    results.get(&id).filter(|one| one.is_lasting).map(|one| one.dry_run.clone()).unwrap_or_default()
 }
 
 fn results(ctx: &Context) -> MutexGuard<'_, HashMap<InstanceId, Checked>> {

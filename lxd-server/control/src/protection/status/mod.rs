@@ -3,32 +3,31 @@
 pub(super) mod coverage;
 pub(super) mod dry_runs;
 pub(super) mod lateness;
+mod view;
 
-use super::failover::suspension::Leases;
-use super::plan::verdicts::{Verdict, is_meant_to_fail_over};
-use super::plan::{self, IfTied, Step, seconds_since};
+use super::plan::verdicts::is_meant_to_fail_over;
+use super::plan::{self, IfTied, Step};
 use base::clock;
 use base::id::InstanceId;
-use base::limits::{FAILOVER_WARNING, REPLICA_DELAY_MAX};
 use coverage::{Coverage, Facts};
+use dry_runs::DryRun;
 use jiff::Timestamp;
 use lateness::Errors;
 use lxd_member::access::{Caller, Object};
 use lxd_member::context::Context;
-use lxd_member::db::tables::members::Member;
-use lxd_member::db::tables::replicas::Replica;
+use lxd_member::db::Tx;
 use lxd_member::db::tables::warnings::Condition;
-use lxd_member::db::tables::{instances, policies, volumes};
+use lxd_member::db::tables::{failovers, instances, members, policies, volumes};
 use lxd_member::error::Result;
 use lxd_resources::model::names::instance_url;
 use lxd_resources::model::{cache, projects};
 use lxd_resources::networks::floating;
 use lxd_workloads::replicas::scope::{self, Scope};
 use shared_api::backups::Kind;
-use shared_api::health;
-use shared_api::protection::{self, Protection};
-use shared_api::warnings::Severity;
+use shared_api::health::{Assessment, Code, Finding};
+use shared_api::protection::Protection;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use view::{Draft, View};
 
 /// Returns the protection of the objects that a caller may see in a project or in all. A name selects a single instance.
 pub async fn list(
@@ -67,22 +66,49 @@ pub async fn list(
         false => BTreeMap::new(),
     };
 
-    let view = View::read(ctx).await?;
-    let leases = ctx.db.read_local(Leases::read).await?;
+    let view = View::present(ctx).await?;
     let errors = if who.is_admin() { Errors::Shown } else { Errors::Hidden };
-    let show = |one: &Coverage| one.show(view.now, view.is_online(one.location()), errors);
     let instances = coverages.iter().zip(ids).map(|(one, id)| {
-        let Step { scope, verdict, .. } = &steps[&id];
-        let mut shown = view.add_replicas(show(one), scope, verdict.clone());
-        if let Some(owner) = view.members.iter().find(|one| one.id == scope.instance.row.node) {
-            leases.describe(&mut shown, owner, view.now);
+        let step = &steps[&id];
+        let mut draft = one.draft(&view, errors);
+        view.add_replicas(&mut draft, &step.scope, DryRun::of(step, &view.members));
+        view.add_lease(&mut draft, &step.scope);
+
+        if is_meant_to_fail_over(&step.scope) {
+            draft.shown.forward_problems.extend(forwards.get(&id).into_iter().flatten().cloned());
         }
-        if is_meant_to_fail_over(scope) {
-            shown.forward_problems.extend(forwards.get(&id).into_iter().flatten().cloned());
-        }
-        shown
+        draft
     });
-    Ok(instances.chain(others.iter().map(show)).collect())
+    let others = others.iter().map(|one| one.draft(&view, errors));
+    Ok(instances.chain(others).map(Draft::assess).collect())
+}
+
+/// Returns the protection of the instances that are on offline members, or whose failovers are still reported. It
+/// follows from the database alone, so it lacks the results of dry runs.
+pub fn after_outages(tx: &mut Tx<'_>, now: Timestamp) -> Result<Vec<Protection>> {
+    let mut rows = Vec::new();
+    for member in members::list(tx)?.iter().filter(|member| !member.online) {
+        rows.extend(instances::on_member(tx, member.id)?);
+    }
+    for failover in failovers::list(tx)?.iter().filter(|one| one.summary.is_reported(now)) {
+        if rows.iter().all(|row| row.id != failover.instance) {
+            rows.extend(instances::by_id(tx, failover.instance)?);
+        }
+    }
+    if rows.is_empty() {
+        return Ok(Vec::new());
+    }
+
+    rows.sort_by(|one, other| (&one.project, &one.name).cmp(&(&other.project, &other.name)));
+    let facts = Facts::read(tx, None)?;
+    let view = View::stored(tx, now)?;
+    let assess = |scope: &Scope| {
+        let mut draft = facts.instance(&scope.instance).draft(&view, Errors::Hidden);
+        view.add_replicas(&mut draft, scope, DryRun::default());
+        view.add_lease(&mut draft, scope);
+        draft.assess()
+    };
+    Ok(scope::of(tx, rows)?.iter().map(assess).collect())
 }
 
 /// Returns the snapshots and backups of this member's instances and volumes, and on the leader those of the database.
@@ -130,12 +156,12 @@ async fn of_backups(ctx: &Context) -> Result<Vec<Condition>> {
         all.retain(Coverage::can_have_problems);
         Ok(all)
     });
-    let condition = |one: Protection| Condition {
-        kind: if one.kind == Kind::Database { health::BACKUP_TARGET } else { health::BACKUPS },
-        severity: Severity::Moderate,
-        url: one.url(),
-        message: one.backup_problems.join("; "),
-        project: one.project,
+    let condition = |one: Protection| {
+        let is_database = one.kind == Kind::Database;
+        let code = if is_database { Code::BackupTargetFailing } else { Code::BackupFailing };
+        Condition::new(code, one.backup_problems.join("; "))
+            .about(one.url())
+            .in_project(one.project)
     };
     let all = show_own(ctx, &own.await?).into_iter();
     Ok(all.filter(|one| !one.backup_problems.is_empty()).map(condition).collect())
@@ -147,138 +173,36 @@ async fn of_replicas(ctx: &Context) -> Result<Vec<Condition>> {
     if scopes.is_empty() {
         return Ok(all);
     }
-    let view = View::read(ctx).await?;
+
+    let view = View::present(ctx).await?;
+    let mut offline = ctx.db.read_local(members::list).await?;
+    offline.retain(|member| !member.online);
+
+    // The warning about an offline member covers its effects.
+    let is_recorded = |finding: &&Finding| {
+        [Code::FailoverImpossible, Code::InstanceNotProtected].contains(&finding.code)
+            && offline.iter().all(|member| finding.caused_by.as_ref() != Some(&member.name))
+    };
+
     for scope in scopes.iter() {
-        let Protection { obstacle, problems, last_failover, .. } =
-            view.add_replicas(Protection::default(), scope, dry_runs::lasting(ctx, scope.id()));
-        let project = &scope.instance.row.project;
-        let url = instance_url(project, &scope.instance.row.name);
-        let mut add = |kind, severity, message| {
-            all.push(Condition {
-                kind,
-                severity,
-                message,
-                project: project.clone(),
-                url: url.clone(),
-            });
+        let mut draft = Draft::default();
+        view.add_replicas(&mut draft, scope, dry_runs::lasting(ctx, scope.id()));
+        let row = &scope.instance.row;
+        let mut add = |code, message: String| {
+            let url = instance_url(&row.project, &row.name);
+            all.push(Condition::new(code, message).about(url).in_project(&row.project));
         };
-        let reasons =
-            Vec::from_iter([obstacle].into_iter().chain(problems).filter(|text| !text.is_empty()));
+
+        let findings = Assessment::new(&draft.shown, &draft.known).findings;
+        let reasons = Vec::from_iter(findings.iter().filter(is_recorded).map(|one| &*one.problem));
         if !reasons.is_empty() {
-            add(health::NOT_PROTECTED, Severity::Moderate, reasons.join("; "));
+            add(Code::InstanceNotProtected, reasons.join("; "));
         }
-        let is_recent = |one: &protection::Failover| {
-            one.pending || seconds_since(one.date, view.now) < FAILOVER_WARNING.as_secs()
-        };
-        if let Some(failover) = last_failover.filter(is_recent) {
-            let message =
-                format!("Taken over from \"{}\"; {}", failover.from, failover.consequences());
-            add(health::FAILED_OVER, Severity::Moderate, message);
+
+        if let Some(last) = draft.shown.last_failover.filter(|one| one.is_reported(view.now)) {
+            let message = format!("Taken over from \"{}\"; {}", last.from, last.consequences());
+            add(Code::InstanceFailedOver, message);
         }
     }
     Ok(all)
-}
-
-/// The members at one time.
-struct View {
-    /// A member only counts as online if it responds.
-    members: Vec<Member>,
-    now: Timestamp,
-}
-
-impl View {
-    async fn read(ctx: &Context) -> Result<Self> {
-        Ok(Self { members: plan::present_members(ctx).await?, now: clock::now() })
-    }
-
-    /// Returns whether a member responds. The database has no member, and counts as online.
-    fn is_online(&self, name: &str) -> bool {
-        self.members.iter().all(|member| member.online || member.name != name)
-    }
-
-    fn add_replicas(&self, shown: Protection, scope: &Scope, verdict: Verdict) -> Protection {
-        let mut replicas =
-            Vec::from_iter(scope.replicas.iter().filter_map(|one| self.replica(scope, one)));
-        replicas.sort_by(|one, other| one.member.cmp(&other.member));
-        Protection {
-            unprotected: shown.unprotected
-                && !scope.is_protected()
-                && !scope.instance.row.ephemeral,
-            count: scope.settings.count,
-            interval: scope.settings.interval.as_secs(),
-            failover: scope.settings.failover,
-            synchronous: scope.is_synchronous(),
-            guarded: scope.report.is_some_and(|report| report.is_guarded),
-            obstacle: scope.obstacle.clone().filter(|_| scope.is_protected()).unwrap_or_default(),
-            readiness: verdict.readiness,
-            unchecked: verdict.unchecked,
-            outage: verdict.outage.unwrap_or_default(),
-            problems: [verdict.problems, self.problems(scope, &replicas)].concat(),
-            replicas,
-            last_failover: scope.failovers.last().map(|one| one.summary.clone()),
-            ..shown
-        }
-    }
-
-    fn replica(&self, scope: &Scope, replica: &Replica) -> Option<protection::Replica> {
-        let member = self.members.iter().find(|member| member.id == replica.node)?;
-        let taken = scope.taken(replica, self.now);
-        Some(protection::Replica {
-            member: member.name.clone(),
-            online: member.online,
-            current: scope.has_all_writes(replica),
-            taken_at: taken,
-            age: taken.map(|taken| seconds_since(taken, self.now)),
-            error: replica.error.clone(),
-        })
-    }
-
-    /// Returns the problems of an instance. Their texts contain no times, so that each is only recorded once.
-    fn problems(&self, scope: &Scope, replicas: &[protection::Replica]) -> Vec<String> {
-        let count = scope.settings.count;
-        let interval = scope.settings.interval;
-        let age_max = (2 * interval + REPLICA_DELAY_MAX).as_secs();
-        let problem = |one: &protection::Replica| match one {
-            protection::Replica { member, online: false, .. } => {
-                Some(format!("Member \"{member}\" holds a replica, but does not respond"))
-            }
-            protection::Replica { member, error, .. } if !error.is_empty() => {
-                Some(format!("The last round for \"{member}\" has failed: {error}"))
-            }
-            protection::Replica { member, current: false, age: Some(_), .. }
-                if scope.is_synchronous() =>
-            {
-                Some(format!("The replica on \"{member}\" is stale, and is catching up"))
-            }
-            protection::Replica { member, age, .. } => {
-                (*age > Some(age_max)).then(|| format!("The replica on \"{member}\" is late"))
-            }
-        };
-        let mut problems = Vec::from_iter(replicas.iter().filter_map(problem));
-        let assigned = replicas.len();
-        // Further replicas are only left from before a replacement.
-        if assigned - problems.len() >= count {
-            problems.clear();
-        }
-        let occupied = self.members.iter().filter(|member| scope.occupied.contains(&member.id));
-        for Member { name, .. } in
-            occupied.filter(|one| replicas.iter().any(|held| held.member == one.name))
-        {
-            problems.push(format!(
-                "Member \"{name}\" has another storage volume with the name of one of the instance"
-            ));
-        }
-        if scope.settings.is_synchronous && count > 0 {
-            let obstacle = scope.mirror_obstacle();
-            problems.extend(
-                obstacle.map(|reason| format!("The replicas are not synchronous: {reason}")),
-            );
-        }
-        let others = self.members.iter().filter(|member| !member.witness).count().saturating_sub(1);
-        let is_waiting = scope.report.is_none() && others >= count;
-        if assigned < count && !is_waiting {
-            problems.push(format!("Only {assigned} of {count} replicas have a suitable member"));
-        }
-        problems
-    }
 }

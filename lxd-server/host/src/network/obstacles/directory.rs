@@ -3,9 +3,10 @@
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-use shared_api::health;
+use shared_api::health::Code;
+use shared_api::terminal::shell_word;
 
-use super::{Obstacle, quote};
+use super::Obstacle;
 use crate::network::dnsmasq;
 use crate::network::plan::Plan;
 
@@ -20,9 +21,9 @@ pub(super) fn check(plan: &Plan) -> Option<Obstacle> {
     let paths = plan.dir.ancestors().chain(target.ancestors());
     let closed = paths.filter(|path| is_closed(path)).filter_map(|path| path.canonicalize().ok());
     let mut words = Vec::new();
-    super::add_new(&mut words, closed.map(|path| quote(&path.to_string_lossy())));
+    super::add_new(&mut words, closed.map(|path| shell_word(&path.to_string_lossy())));
     (!words.is_empty()).then(|| Obstacle {
-        kind: health::DIRECTORY,
+        code: Code::DirectoryInaccessible,
         network: Some(plan.name.clone()),
         problem: format!(
             "New instances in the network {} get no DHCP and DNS, because dnsmasq cannot enter {}",

@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 
-use shared_api::health;
+use shared_api::health::{self, Code};
 
 use super::plan::Plan;
 use super::ruleset;
@@ -27,8 +27,8 @@ use rules::Table;
 /// A setting of the host that breaks a network or the connections between members.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Obstacle {
-    /// The type of its warning.
-    pub kind: &'static str,
+    /// The code of its warning.
+    pub code: Code,
     /// The network; `None` for ports of the host.
     pub network: Option<String>,
     problem: String,
@@ -136,7 +136,7 @@ fn describe(network: Option<String>, owners: BTreeMap<Owner, Dropped>) -> Obstac
         problem += ". To keep the fix after a reboot, see \"Firewalls\" in lxd-networks(7)";
     }
     let commands = owners.into_values().flat_map(|dropped| dropped.commands).collect();
-    Obstacle { kind: health::FIREWALL, network, problem, commands }
+    Obstacle { code: Code::FirewallBlocking, network, problem, commands }
 }
 
 fn add_new<T: PartialEq>(list: &mut Vec<T>, items: impl IntoIterator<Item = T>) {
@@ -145,10 +145,4 @@ fn add_new<T: PartialEq>(list: &mut Vec<T>, items: impl IntoIterator<Item = T>) 
             list.push(item);
         }
     }
-}
-
-/// Returns a text as one word for the shell.
-fn quote(text: &str) -> String {
-    let is_plain = text.chars().all(|char| char.is_ascii_alphanumeric() || "/._-".contains(char));
-    if is_plain { text.to_owned() } else { format!("'{}'", text.replace('\'', r"'\''")) }
 }

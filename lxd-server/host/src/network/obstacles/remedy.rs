@@ -2,8 +2,9 @@
 
 use std::fmt;
 
+use shared_api::terminal::shell_word;
+
 use super::needs::{Need, Purpose};
-use super::quote;
 use super::rules::{Hook, Refusal, Tool};
 
 /// The program that manages a table, or the table itself if the operator does.
@@ -108,7 +109,8 @@ impl Opening<'_> {
                 let zone = chain.trim_start_matches("filter_").strip_prefix("IN_");
                 // Denying rules are in other chains, whose names continue after the zone.
                 let zone = zone.filter(|zone| !zone.contains('_'));
-                let zone = zone.map(|zone| format!("--zone={} ", quote(zone))).unwrap_or_default();
+                let zone =
+                    zone.map(|zone| format!("--zone={} ", shell_word(zone))).unwrap_or_default();
                 format!("{zone}--add-port={number}/{protocol}")
             }
         };
@@ -138,7 +140,8 @@ impl Opening<'_> {
             ],
             Self::Port { number, protocol } => vec![format!("{protocol} dport {number}")],
         };
-        let command = |one| format!("nft {}", quote(&format!("insert rule {chain} {one} accept")));
+        let command =
+            |one| format!("nft {}", shell_word(&format!("insert rule {chain} {one} accept")));
         conditions.iter().map(command).collect()
     }
 }

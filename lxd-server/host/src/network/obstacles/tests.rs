@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::needs::{self, Routing};
 use super::rules::Table;
-use super::{blocked, iptables, nftables, quote};
+use super::{blocked, iptables, nftables};
 use crate::network::plan::Plan;
 use crate::network::{Encryption, Network, Segment, Traffic, Tunnel, wireguard};
 
@@ -145,10 +145,4 @@ fn the_tunnels_of_ovn_need_their_port() {
     };
     assert!(problems(4789).contains("blocks port 6081/udp between the members"));
     assert_eq!(problems(6081), "");
-}
-
-#[test]
-fn paths_in_commands_stay_one_word() {
-    assert_eq!(quote("/srv/ann"), "/srv/ann");
-    assert_eq!(quote("/ann's files"), r"'/ann'\''s files'");
 }

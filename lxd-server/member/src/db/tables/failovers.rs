@@ -51,9 +51,9 @@ pub fn of_instance(tx: &mut Tx<'_>, id: InstanceId) -> Result<Vec<Failover>> {
     oldest_first(&tx.fetch_all(query).context("read the failovers")?)
 }
 
-/// Returns the failovers that have taken instances from a member, oldest first.
-pub fn from_member(tx: &mut Tx<'_>, former: MemberId) -> Result<Vec<Failover>> {
-    let query = sqlx::query(AssertSqlSafe(select("node_id = ?"))).bind(former);
+/// Returns all failovers, oldest first.
+pub fn list(tx: &mut Tx<'_>) -> Result<Vec<Failover>> {
+    let query = sqlx::query(AssertSqlSafe(select("true")));
     oldest_first(&tx.fetch_all(query).context("read the failovers")?)
 }
 
@@ -125,6 +125,12 @@ pub fn store(tx: &mut Tx<'_>, failover: &Failover) -> Result<()> {
         .bind(serde_json::to_string(&failover.summary).context("write a failover")?)
         .bind(serde_json::to_string(&remains).context("write a failover")?);
     tx.execute(insert).context("store the failover").map(drop)
+}
+
+/// Records that an operator has seen a failover.
+pub fn acknowledge(tx: &mut Tx<'_>, id: FailoverId) -> Result<()> {
+    let update = "UPDATE failovers SET summary = json_set(summary, '$.acknowledged', json('true')) WHERE id = ?";
+    tx.execute(sqlx::query(update).bind(id)).context("acknowledge the failover").map(drop)
 }
 
 /// Lets former owners delete their data of a volume that an operator has deleted.

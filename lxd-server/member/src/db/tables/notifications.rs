@@ -6,6 +6,7 @@ use crate::db::Tx;
 use crate::error::{ErrorContext, Result};
 use base::id::NotificationTargetId;
 use base::limits::QUEUED_NOTIFICATIONS_MAX;
+use shared_api::health::Code;
 use shared_api::notifications::{Alert, Message};
 use sqlx::Row;
 use std::collections::BTreeMap;
@@ -20,9 +21,13 @@ pub struct Queued {
     pub message: Message,
 }
 
-/// Returns the identity of an alert.
-pub fn key(Alert { kind, member, entity_url, .. }: &Alert) -> String {
-    format!("{kind}|{member}|{entity_url}")
+/// Returns the identity of an alert. A failover stays the same event if its instance is renamed.
+pub fn key(alert: &Alert) -> String {
+    let Alert { kind, member, entity_url, since, .. } = alert;
+    match alert.is(Code::InstanceFailedOver) {
+        true => format!("{kind}|{member}|{since}"),
+        false => format!("{kind}|{member}|{entity_url}"),
+    }
 }
 
 /// Returns the open alerts that were announced to a target.

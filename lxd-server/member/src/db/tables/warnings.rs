@@ -4,19 +4,37 @@ use crate::db::Tx;
 use crate::error::{ErrorContext, Result};
 use base::id::MemberId;
 use replicated_sqlite::SqliteRow;
+use shared_api::health::Code;
 use shared_api::warnings::{Severity, Status, Warning};
 use sqlx::Row;
 
-/// A condition of a member. There is one for each object and type.
+/// A condition of a member. There is one for each object and code.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Condition {
-    pub kind: &'static str,
+    pub code: Code,
     pub severity: Severity,
     /// The project of the object, or empty.
     pub project: String,
     /// The URL of the object, or empty.
     pub url: String,
     pub message: String,
+}
+
+impl Condition {
+    /// Returns a condition with the usual severity of its code, and without an object.
+    pub fn new(code: Code, message: impl Into<String>) -> Self {
+        Self { code, severity: code.severity(), message: message.into(), ..Self::default() }
+    }
+
+    /// Sets the URL of the object.
+    pub fn about(self, url: impl Into<String>) -> Self {
+        Self { url: url.into(), ..self }
+    }
+
+    /// Sets the project of the object.
+    pub fn in_project(self, project: impl Into<String>) -> Self {
+        Self { project: project.into(), ..self }
+    }
 }
 
 /// Returns all warnings, latest first.
@@ -29,17 +47,18 @@ pub fn list(tx: &mut Tx<'_>) -> Result<Vec<Warning>> {
     rows.iter().map(warning).collect()
 }
 
-/// Returns the URLs of the objects for which a member has an unresolved warning of a type.
-pub fn unresolved(tx: &mut Tx<'_>, node: MemberId, kind: &str) -> Result<Vec<String>> {
+/// Returns the URLs of the objects for which a member has an unresolved warning with a code.
+pub fn unresolved(tx: &mut Tx<'_>, node: MemberId, code: Code) -> Result<Vec<String>> {
     let query = "SELECT url FROM warnings WHERE node_id = ? AND type = ? AND status != 3";
-    tx.fetch_all(sqlx::query_scalar(query).bind(node).bind(kind)).context("read the warnings")
+    tx.fetch_all(sqlx::query_scalar(query).bind(node).bind(code.title()))
+        .context("read the warnings")
 }
 
-/// Returns the node ids of the members that have an unresolved warning of a type.
-pub fn reporters(tx: &mut Tx<'_>, kind: &str) -> Result<Vec<MemberId>> {
+/// Returns the node ids of the members that have an unresolved warning with a code.
+pub fn reporters(tx: &mut Tx<'_>, code: Code) -> Result<Vec<MemberId>> {
     let query = "SELECT DISTINCT node_id FROM warnings WHERE type = ? AND status != 3";
 
-    tx.fetch_all(sqlx::query_scalar(query).bind(kind)).context("read the warnings")
+    tx.fetch_all(sqlx::query_scalar(query).bind(code.title())).context("read the warnings")
 }
 
 /// Replaces the conditions of a member. Each has a UUID, which is used if it is new. `now` is RFC 3339. Does nothing if
@@ -53,7 +72,7 @@ pub fn replace(
     let resolve = "UPDATE warnings SET status = 3
         WHERE node_id = ? AND NOT EXISTS
             (SELECT 1 FROM json_each(?) WHERE value ->> 0 = warnings.type AND value ->> 1 = url)";
-    let present: Vec<_> = conditions.iter().map(|(_, one)| (one.kind, &one.url)).collect();
+    let present: Vec<_> = conditions.iter().map(|(_, one)| (one.code.title(), &one.url)).collect();
     let present = serde_json::to_string(&present).context("write the conditions")?;
     tx.execute(sqlx::query(resolve).bind(node).bind(present)).context("resolve warnings")?;
     let write = "INSERT INTO warnings (uuid, node_id, type, project, url, severity, status, count,
@@ -66,7 +85,7 @@ pub fn replace(
     for (uuid, condition) in conditions {
         let write = sqlx::query(write)
             .bind(uuid)
-            .bind(condition.kind)
+            .bind(condition.code.title())
             .bind(&condition.project)
             .bind(&condition.url)
             .bind(condition.severity as i64)
@@ -79,10 +98,10 @@ pub fn replace(
     Ok(())
 }
 
-/// Marks the warnings of a type as resolved that other members than `node` have recorded.
-pub fn resolve_elsewhere(tx: &mut Tx<'_>, node: MemberId, kind: &str) -> Result<()> {
+/// Marks the warnings with a code as resolved that other members than `node` have recorded.
+pub fn resolve_elsewhere(tx: &mut Tx<'_>, node: MemberId, code: Code) -> Result<()> {
     let resolve = sqlx::query("UPDATE warnings SET status = 3 WHERE type = ? AND node_id != ?");
-    tx.execute(resolve.bind(kind).bind(node)).context("resolve warnings").map(drop)
+    tx.execute(resolve.bind(code.title()).bind(node)).context("resolve warnings").map(drop)
 }
 
 /// Changes the status of a warning. Returns whether it exists.
@@ -143,12 +162,7 @@ mod tests {
     #[tokio::test(flavor = "multi_thread")]
     async fn a_warning_lasts_as_long_as_its_condition() {
         let db = testing::database().await;
-        let pool = Condition {
-            kind: "Storage pool unavailable",
-            url: "/1.0/storage-pools/p1".to_owned(),
-            message: "no disk".to_owned(),
-            ..Condition::default()
-        };
+        let pool = Condition::new(Code::PoolUnavailable, "no disk").about("/1.0/storage-pools/p1");
         let replace = async |uuid: &str, conditions: &[Condition]| {
             let new = conditions.iter().map(|one| (uuid.to_owned(), one.clone()));
             let new: Vec<_> = new.collect();

@@ -10,9 +10,8 @@ use lxd_member::db::tables::objects::{NETWORKS, Object};
 use lxd_member::db::tables::warnings::Condition;
 use lxd_member::error::Result;
 use shared_api::config::encryption;
-use shared_api::health;
+use shared_api::health::Code;
 use shared_api::paths;
-use shared_api::warnings::Severity;
 
 /// Returns a condition for each encrypted network that a member may still run in cleartext.
 pub async fn conditions(ctx: &Context) -> Vec<Condition> {
@@ -37,14 +36,10 @@ fn condition(network: &Object, members: &[Member]) -> Option<Condition> {
     };
     let names = Vec::from_iter(members.iter().filter(lacks_key).map(|one| one.name.as_str()));
 
-    (!names.is_empty()).then(|| Condition {
-        kind: health::CLEARTEXT,
-        severity: Severity::High,
-        url: paths::network(&network.name),
-        message: format!(
-            "{} may still send cleartext; start lxd there, or shut the host down",
-            names.join(", ")
-        ),
-        ..Condition::default()
+    (!names.is_empty()).then(|| {
+        let names = names.join(", ");
+        let message =
+            format!("{names} may still send cleartext; start lxd there, or shut the host down");
+        Condition::new(Code::NetworkNotEncrypted, message).about(paths::network(&network.name))
     })
 }

@@ -3,16 +3,16 @@
 use super::{Floating, choice, targets};
 use crate::networks::shared;
 use base::id::InstanceId;
-use host::network::all_targets;
+use host::network::{all_backends, all_targets};
 use lxd_member::context::Context;
 use lxd_member::db::Tx;
 use lxd_member::db::tables::objects::NETWORKS;
 use lxd_member::db::tables::warnings::Condition;
-use lxd_member::db::tables::{floating_addresses, members, network_forwards};
+use lxd_member::db::tables::{floating_addresses, load_balancers, members, network_forwards};
 use lxd_member::error::Result;
 use parking_lot::MutexGuard;
-use shared_api::health;
-use shared_api::warnings::Severity;
+use shared_api::config::fan;
+use shared_api::health::Code;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
@@ -30,12 +30,8 @@ pub async fn conditions(ctx: &Context) -> Result<Vec<Condition>> {
         let unassigned = reasons(ctx).get(&floating.address).cloned();
         let stranded = ctx.db.read_local(|tx| kept_by_offline_member(tx, floating.address)).await?;
 
-        all.extend(unassigned.or(stranded).map(|message| Condition {
-            kind: health::FLOATING_ADDRESS,
-            severity: Severity::High,
-            url: floating.url.clone(),
-            message,
-            ..Condition::default()
+        all.extend(unassigned.or(stranded).map(|message| {
+            Condition::new(Code::FloatingAddressUnavailable, message).about(&floating.url)
         }));
     }
     Ok(all)
@@ -44,6 +40,7 @@ pub async fn conditions(ctx: &Context) -> Result<Vec<Condition>> {
 /// Describes, for each instance, its forwards and floating addresses that would not survive the loss of their member.
 pub async fn fragile_forwards(ctx: &Context) -> Result<BTreeMap<InstanceId, BTreeSet<String>>> {
     let mut all = ctx.db.read_local(on_one_member).await?;
+    all.extend(ctx.db.read_local(in_fans).await?);
     for floating in ctx.db.read_local(super::all).await? {
         if let Some(reason) = without_successor(ctx, &floating).await? {
             all.push(Fragile { network: floating.network, targets: floating.targets, reason });
@@ -96,6 +93,31 @@ fn on_one_member(tx: &mut Tx<'_>) -> Result<Vec<Fragile>> {
                 forward.listen_address, forward.location
             ),
         }));
+    }
+    Ok(all)
+}
+
+/// Returns the forwards and load balancers of Fans. Their targets get other addresses on other members.
+fn in_fans(tx: &mut Tx<'_>) -> Result<Vec<Fragile>> {
+    let mut all = Vec::new();
+    for network in NETWORKS.list(tx)?.iter().filter(|one| fan::is_enabled(&one.config)) {
+        let fragile = |address: &str, targets: BTreeSet<IpAddr>| Fragile {
+            network: network.name.clone(),
+            targets,
+            reason: format!(
+                "{address} would lose its target, because addresses in the Fan \"{}\" change in a failover",
+                network.name
+            ),
+        };
+
+        for stored in network_forwards::list(tx, network.id)? {
+            let forward = &stored.forward;
+            all.push(fragile(&forward.listen_address, all_targets(forward).collect()));
+        }
+        for stored in load_balancers::list(tx, network.id)? {
+            let balancer = &stored.balancer;
+            all.push(fragile(&balancer.listen_address, all_backends(balancer).collect()));
+        }
     }
     Ok(all)
 }

@@ -3,7 +3,7 @@
 use super::measurement::{Cause, Fault, Measurement};
 use shared_api::config::encryption::INNER_PORT;
 use shared_api::config::ovn::MTU as MTU_KEY;
-use shared_api::finding::Finding;
+use shared_api::health::{Code, Finding, Remedy};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Number of names after which a list only counts the rest.
@@ -32,7 +32,7 @@ pub(super) fn of(measurement: &Measurement) -> Vec<Finding> {
     let finding = |(group, networks): (Group, Names)| {
         let noun = if networks.len() == 1 { "network" } else { "networks" };
         let problem = format!("In the {noun} {}, {}", list(&networks), group.problem());
-        Finding::new(problem, group.solution())
+        Finding::new(Code::TunnelBroken, problem).with([group.remedy()])
     };
     networks.into_iter().map(finding).collect()
 }
@@ -94,12 +94,12 @@ impl Group<'_> {
         }
     }
 
-    fn solution(&self) -> String {
+    fn remedy(&self) -> Remedy {
         let from = list(&self.senders);
         let to = list(&self.receivers);
         let key = if self.is_geneve { "ovn-encap-ip" } else { "tunnel.cluster.local" };
 
-        match self.cause {
+        Remedy::advice(match self.cause {
             Cause::MissingAddress(_) => {
                 format!("Restore the address, or set another one as {key} of {from}")
             }
@@ -117,7 +117,7 @@ impl Group<'_> {
             Cause::OtherAddress { .. } => format!(
                 "Correct the name in DNS or /etc/hosts, or set tunnel.cluster.local of {from}"
             ),
-            Cause::Down => format!("On {from}, find the reason: journalctl -u lxd --since -1h"),
+            Cause::Down => return Remedy::log(format!("On {from}, find the reason")),
             Cause::Blocked { port, is_encrypted, .. } => {
                 let inner = match is_encrypted {
                     true => format!(", and port {INNER_PORT}/udp from the interface of WireGuard"),
@@ -130,6 +130,6 @@ impl Group<'_> {
             Cause::TooLarge { mtu, packet_bytes } => format!(
                 "Raise the MTU of the links between the hosts to {packet_bytes}, or set {MTU_KEY} below {mtu}"
             ),
-        }
+        })
     }
 }

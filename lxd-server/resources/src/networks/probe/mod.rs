@@ -22,7 +22,7 @@ use lxd_member::db::tables::members::{self, Member, State};
 use lxd_member::db::tables::objects::NETWORKS;
 use lxd_member::error::Result;
 use measurement::Measurement;
-use shared_api::finding::TunnelReport;
+use shared_api::health::TunnelReport;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};

@@ -11,8 +11,8 @@ use lxd_member::error::Result;
 use lxd_member::jobs::Object;
 use lxd_resources::model::member;
 use lxd_resources::pools::all_on_host;
-use shared_api::warnings::Severity;
-use shared_api::{health, paths};
+use shared_api::health::Code;
+use shared_api::paths;
 
 /// Number of volumes or containers that a warning names.
 const NAMED_MAX: usize = 5;
@@ -47,15 +47,10 @@ async fn conditions(ctx: &Context) -> Result<Vec<Condition>> {
     let mut data = Vec::from_iter(pools.chain(report.found).chain(report.skipped));
     data.extend(labels::describe_unrecorded(ctx).await?);
     let url = paths::cluster_member(member::own(ctx).await?.name);
-    let all = [(health::UNKNOWN_DATA, data), (health::UNKNOWN_CONTAINERS, containers(&survey))];
+    let all = [(Code::UnknownData, data), (Code::UnknownContainers, containers(&survey))];
     let found = all.into_iter().filter(|(_, lines)| !lines.is_empty());
-    let condition = |(kind, lines): (&'static str, Vec<String>)| Condition {
-        kind,
-        severity: Severity::Moderate,
-        url: url.clone(),
-        message: message(&lines),
-        ..Condition::default()
-    };
+    let condition =
+        |(code, lines): (Code, Vec<String>)| Condition::new(code, message(&lines)).about(&url);
     Ok(found.map(condition).collect())
 }
 
