@@ -74,7 +74,7 @@ fn without_outages(facts: &Facts, account: &Account<'_>, outages: &[Outage]) -> 
     findings.extend(members::replication(facts));
     findings.extend(members::clocks(facts));
     findings.extend(members::versions(facts));
-    findings.extend(facts.certificate_end.and_then(|end| expiry(end, account.now)));
+    findings.extend(expiry(facts, account.now));
     findings.extend(names().flat_map(|name| members::tasks(facts, name)));
     findings.extend(duplicates(facts));
     findings.extend(protection::check(facts));
@@ -86,9 +86,14 @@ fn without_outages(facts: &Facts, account: &Account<'_>, outages: &[Outage]) -> 
 }
 
 /// Reports a certificate that has expired or will expire soon.
-fn expiry(end: Timestamp, now: Timestamp) -> Option<Finding> {
-    let problem = format!("The certificate of the cluster {}", health::expiry(end, now)?);
-    Some(Finding::new(Code::CertificateExpiring, problem).with([Remedy::replace_certificate()]))
+fn expiry(facts: &Facts, now: Timestamp) -> Option<Finding> {
+    let expiry = health::expiry(facts.certificate_end?, now)?;
+    let is_clustered = !facts.members.is_empty();
+    let owner = if is_clustered { "cluster" } else { "server" };
+
+    let problem = format!("The certificate of the {owner} {expiry}");
+    let remedy = Remedy::replace_certificate(is_clustered);
+    Some(Finding::new(Code::CertificateExpiring, problem).with([remedy]))
 }
 
 /// Reports addresses and other identities that several instances have.

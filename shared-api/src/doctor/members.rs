@@ -94,7 +94,7 @@ pub(super) fn connections(facts: &Facts) -> Vec<Finding> {
             let state = facts.observed(from).map(|observed| &observed.state.health);
             if state.is_some_and(|state| state.disconnected.contains(&to.server_name)) {
                 let problem = format!("{from} cannot connect to {}", to.server_name);
-                let command = format!("curl -k https://{}", address(to));
+                let command = format!("curl -k --max-time 5 https://{}", address(to));
                 let remedy = Remedy::command(format!("On {from}, test the network"), command);
                 findings.push(about(from, Code::ConnectionFailed, problem, remedy));
             }

@@ -8,6 +8,9 @@ use serde_json::{Value, json};
 use crate::paths;
 use crate::terminal::shell_word;
 
+/// The data directory of a daemon, as a word for the shell.
+pub(super) const DATA_DIRECTORY: &str = "${LXD_DIR:-/var/lib/lxd}";
+
 /// A step that solves a problem, or finds its cause.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -77,17 +80,25 @@ impl Remedy {
 
     pub(crate) fn free_database_disk(member: &str) -> Self {
         let purpose = format!("On {member}, find what to delete");
-        Self::command(purpose, "du -xh --max-depth=3 /var | sort -h | tail")
+        let disk = format!("$(stat -c %m {DATA_DIRECTORY}/database/)");
+        Self::command(purpose, format!("du -xh --max-depth=3 {disk} | sort -h | tail"))
     }
 
     pub(crate) fn set_clock(member: &str) -> Self {
         Self::on(member, "timedatectl set-ntp true")
     }
 
-    pub(crate) fn replace_certificate() -> Self {
+    pub(crate) fn replace_certificate(is_clustered: bool) -> Self {
+        let purpose = "Create a new one, and accept it on the clients";
+        if !is_clustered {
+            let command = format!("rm {DATA_DIRECTORY}/server.crt && systemctl restart lxd");
+            return Self::command(purpose, command);
+        }
+
         Self::command(
-            "Create a new one, and accept it on the clients",
-            "lxc cluster update-certificate cluster.crt cluster.key",
+            purpose,
+            "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-384 -nodes -days 3650 -subj /CN=lxd \
+             -keyout new.key -out new.crt && lxc cluster update-certificate new.crt new.key",
         )
     }
 

@@ -2,9 +2,10 @@
 
 use serde_json::{Value, json};
 
-use super::remedy::in_project;
+use super::remedy::{DATA_DIRECTORY, in_project};
 use super::{Code, Finding, Method, REMEDY, Remedy};
 use crate::paths;
+use crate::projects::DEFAULT;
 use crate::terminal::shell_word;
 use crate::warnings::Warning;
 
@@ -25,18 +26,18 @@ impl Warning {
         let host = self.host();
 
         let commands = message.split_once(REMEDY);
-        let (problem, remedy) = match (code, commands) {
+        let (problem, remedies) = match (code, commands) {
             (Code::FirewallBlocking | Code::DirectoryInaccessible, Some((problem, commands))) => {
-                (problem.to_owned(), Remedy::on(host, commands))
+                (problem.to_owned(), vec![Remedy::on(host, commands)])
             }
             _ if entity_url.is_empty() || entity_url.starts_with(paths::CLUSTER_MEMBERS) => {
-                (message.clone(), self.remedy())
+                (message.clone(), self.remedies())
             }
-            _ => (format!("{}: {message}", self.object()), self.remedy()),
+            _ => (format!("{}: {message}", self.object()), self.remedies()),
         };
 
         let finding = Finding::new(code, format!("{kind} on {host}: {problem}"));
-        Finding { severity: self.severity, ..finding }.about(entity_url.clone()).with([remedy])
+        Finding { severity: self.severity, ..finding }.about(entity_url.clone()).with(remedies)
     }
 
     /// Returns the name of the object, or an empty text.
@@ -53,33 +54,74 @@ impl Warning {
         if self.location == STANDALONE { "this server" } else { &self.location }
     }
 
-    fn remedy(&self) -> Remedy {
-        let Self { project, location, .. } = self;
+    fn remedies(&self) -> Vec<Remedy> {
+        let Self { project, location, entity_url, uuid, .. } = self;
         let name = &self.object();
         let word = shell_word(name);
+        let host = self.host();
+        let instance = in_project(name, project);
+        let volumes = format!("lxc storage volume list {word} --all-projects");
 
-        match self.code() {
+        let only = match self.code() {
             Code::ClockSkewed => Remedy::set_clock(name),
-            Code::CertificateExpiring => Remedy::replace_certificate(),
-            Code::DatabaseDiskFull => Remedy::free_database_disk(self.host()),
-            Code::UnknownData | Code::UnknownContainers => Remedy::on(self.host(), "lxd recover"),
-            Code::PoolUnavailable => replace_disk(name, location),
-            Code::PoolFull => {
-                Remedy::command("Find what to delete", format!("lxc storage volume list {word}"))
+            Code::CertificateExpiring => Remedy::replace_certificate(location != STANDALONE),
+            Code::DomainCertificateFailing => return renew_or_upload(),
+            Code::DatabaseDiskFull => Remedy::free_database_disk(host),
+            Code::DatabasePatchIgnored => return delete_patches(host),
+
+            Code::UnknownData | Code::UnknownContainers => Remedy::on(host, "lxd recover"),
+            Code::PoolUnavailable if entity_url != paths::STORAGE_POOLS => {
+                replace_disk(name, location)
             }
+            Code::PoolFull => Remedy::command("Find what to delete", volumes),
+            Code::SizeNotEnforced => Remedy::command(
+                "Move the volumes with a size to another pool, or unset it",
+                volumes,
+            ),
             Code::ImageUnavailable => {
                 let purpose = "Start the offline members. If they are lost for good";
                 let remedy = Remedy::command(purpose, format!("lxc image delete {word}"));
-                remedy.sends(Method::Delete, &self.entity_url, Value::Null)
+                remedy.sends(Method::Delete, entity_url, Value::Null)
             }
+
+            Code::NetworkUnavailable if entity_url.starts_with(paths::INSTANCES) => {
+                restart("", name, &project_of(entity_url), Stop::Clean)
+            }
+            Code::NetworkUnavailable | Code::PoolUnavailable => {
+                Remedy::log(format!("Remove the cause; the daemon keeps trying. On {host}"))
+            }
+            Code::NetworkNotEncrypted => Remedy::command("On these members", "systemctl start lxd"),
+            Code::OvnUnavailable => Remedy::command(
+                "Start the service ovn-central at this address, or correct the address",
+                "lxc config get network.ovn.northbound_connection",
+            ),
+            Code::FloatingAddressUnavailable => {
+                Remedy::command("On the members, check the interfaces", "ip -brief address")
+            }
+            Code::AddressWithoutDhcp => Remedy::command(
+                "Find the network of the device, and set its ipv4.dhcp to true",
+                format!("lxc config show {instance} --expanded"),
+            ),
+
             Code::InstanceStartFailed | Code::InstanceCrashed => start(name, project),
             Code::InstanceRestarted => {
-                let command = format!("lxc info {} --show-log", in_project(name, project));
-                Remedy::command("Find the cause", command)
+                Remedy::command("Find the cause", format!("lxc info {instance} --show-log"))
             }
+            Code::InstancePaused => {
+                let purpose =
+                    "Free space in its pool. If it stays paused, give up its unwritten data";
+                restart(purpose, name, project, Stop::Forced)
+            }
+            Code::HypervisorMissing => list_machines(location),
             Code::PlacementViolated => {
                 Remedy::command("When enough members are available", "lxc cluster rebalance")
             }
+            Code::PlacementGroupMissing => {
+                let command = format!("lxc config unset {instance} placement.group");
+                let remedy = Remedy::command("Create the group, or remove the key", command);
+                remedy.sends(Method::Patch, entity_url, json!({"config": {"placement.group": ""}}))
+            }
+
             Code::InstanceNotProtected => Remedy::check_replicas(name, project),
             Code::FailoverSuspended => {
                 let remedy = Remedy::command("When the work is done", "lxc protect resume");
@@ -87,21 +129,44 @@ impl Warning {
             }
             Code::BackupFailing => Remedy::check_backups(project),
             Code::BackupTargetFailing => Remedy::check_target(name),
+
             Code::NotificationFailing => {
                 let command = format!("lxc notification target test {word}");
                 let url = paths::of_target(paths::NOTIFICATION_TARGET_TEST, name);
                 let remedy = Remedy::command("Repair the receiver or the keys, then", command);
                 remedy.sends(Method::Post, url, json!({}))
             }
-            _ => Remedy::command("See also", format!("lxc warning show {}", self.uuid)),
-        }
+            Code::KeyWithoutEffect => Remedy::acknowledge("Unset the keys, or accept them", uuid),
+            Code::ApparmorDisabled => {
+                Remedy::acknowledge("Install and enable AppArmor, or accept the risk", uuid)
+            }
+            _ => Remedy::command("See also", format!("lxc warning show {uuid}")),
+        };
+        vec![only]
     }
+}
+
+/// The way in which a restart ends an instance.
+#[derive(Clone, Copy, PartialEq)]
+enum Stop {
+    Clean,
+    Forced,
 }
 
 pub(super) fn start(name: &str, project: &str) -> Remedy {
     let url = paths::with_query(&paths::instance_state(name), &[("project", project)]);
     let remedy = Remedy::command("", format!("lxc start {}", in_project(name, project)));
     remedy.sends(Method::Put, url, json!({"action": "start"}))
+}
+
+fn restart(purpose: &str, name: &str, project: &str, stop: Stop) -> Remedy {
+    let force = stop == Stop::Forced;
+    let flag = if force { " --force" } else { "" };
+    let command = format!("lxc restart {}{flag}", in_project(name, project));
+
+    let url = paths::with_query(&paths::instance_state(name), &[("project", project)]);
+    let body = json!({"action": "restart", "force": force, "timeout": -1});
+    Remedy::command(purpose, command).sends(Method::Put, url, body)
 }
 
 fn replace_disk(pool: &str, member: &str) -> Remedy {
@@ -114,4 +179,32 @@ fn replace_disk(pool: &str, member: &str) -> Remedy {
 
     let remedy = Remedy::command("Restore its source, or replace a local disk", command);
     remedy.sends(Method::Post, url, json!({}))
+}
+
+fn renew_or_upload() -> Vec<Remedy> {
+    let renew = Remedy::command("Remove the cause, then", "lxc cluster domain-certificate renew");
+    let upload = "lxc cluster domain-certificate upload domain.crt domain.key";
+    vec![renew, Remedy::command("If you have a certificate in these files", upload)]
+}
+
+fn delete_patches(host: &str) -> Vec<Remedy> {
+    let files = format!("{DATA_DIRECTORY}/database/patch.*.sql");
+    vec![
+        Remedy::command(format!("On {host}, read the statements"), format!("cat {files}")),
+        Remedy::command(format!("When you no longer need them, on {host}"), format!("rm {files}")),
+    ]
+}
+
+fn list_machines(member: &str) -> Remedy {
+    let mut command = "lxc list --all-projects type=virtual-machine".to_owned();
+    if member != STANDALONE {
+        command += &format!(" location={}", shell_word(member));
+    }
+
+    Remedy::command("Install QEMU and enable KVM, or move these machines", command)
+}
+
+/// Returns the project in the URL of an instance.
+fn project_of(url: &str) -> String {
+    url.split_once("?project=").map_or(DEFAULT.to_owned(), |(_, name)| paths::unescape(name))
 }

@@ -74,7 +74,7 @@ async fn address(own: &Member) -> Option<Finding> {
             Code::AddressUnavailable,
             &format!("This host does not have the address of {name}, {address}"),
             "Restore it, or set the new one",
-            "lxd cluster show > members.yaml; lxd cluster edit < members.yaml",
+            "lxd cluster show > members.yaml && ${EDITOR:-editor} members.yaml && lxd cluster edit < members.yaml",
         ),
         ErrorKind::AddrInUse => finding(
             Code::AddressUnavailable,
@@ -95,7 +95,8 @@ async fn cluster(member: &StoppedMember) -> Finding {
         return finding(
             Code::MemberRemoved,
             &format!("{} was removed from its cluster", member.own.name),
-            "Make it a standalone server, which can join again",
+            "Copy the files that you need from its storage pools. Then delete its instances and volumes, and make it a \
+             standalone server, which can join again",
             "systemctl start lxd && lxc cluster disable",
         );
     }
