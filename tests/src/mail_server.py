@@ -1,6 +1,7 @@
 """mail_server.py ADDRESS FOLDER: stores each mail as text in a numbered file of FOLDER/inbox.
 
 Port 25 has no encryption. If FOLDER has server.pem and password, the ports 465 and 587 require TLS and that password.
+If FOLDER has the file blocked, mails that contain its text are rejected.
 """
 
 import email
@@ -26,6 +27,10 @@ class Handler:
         mail = email.message_from_bytes(envelope.content, policy=email.policy.default)
         headers = [f"{name}: {mail[name]}" for name in ["From", "To", "Date", "Subject"]]
         lines = mail.get_content().rstrip().splitlines()
+
+        blocked = folder / "blocked"
+        if blocked.exists() and blocked.read_text() in mail.get_content():
+            return "550 Blocked"
 
         # Readers only see complete files.
         draft = folder / "draft"

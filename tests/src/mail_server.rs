@@ -46,6 +46,16 @@ impl Mailbox {
         (0..).map_while(|number| read(number).ok()).collect()
     }
 
+    /// Makes the server reject the mails that contain a text.
+    pub fn block(&self, text: &str) -> Result<()> {
+        fs::write(self.folder.join("blocked"), text).context("block mails")
+    }
+
+    /// Makes the server accept all mails again.
+    pub fn unblock(&self) -> Result<()> {
+        fs::remove_file(self.folder.join("blocked")).context("unblock mails")
+    }
+
     /// Waits for the first mail that contains a text.
     pub fn wait_for(&self, text: &str) -> Result<String> {
         wait_until(&format!("a mail arrives with \"{text}\""), LIMIT, || {

@@ -83,6 +83,7 @@ mod projects;
 mod pylxd;
 mod recovery;
 mod releases;
+mod remedies;
 mod remotes;
 mod removals;
 mod replacement;
