@@ -22,7 +22,7 @@ fn findings(client: &Client) -> Vec<Finding> {
 }
 
 /// Cuts the power of a member, and spares the test the offline threshold.
-fn lose(member: &mut Member, observer: &Member) {
+pub(super) fn lose(member: &mut Member, observer: &Member) {
     let node = member.ctx().node.id();
     member.power_off();
 
@@ -38,7 +38,7 @@ fn lose(member: &mut Member, observer: &Member) {
     observer.block_on(write).unwrap();
 }
 
-fn send(client: &Client, remedy: &Remedy) -> Outcome {
+pub(super) fn send(client: &Client, remedy: &Remedy) -> Outcome {
     let request = remedy.request.clone().unwrap();
     let method = json!(request.method);
     client.call(method.as_str().unwrap(), &request.url, request.body).map(drop)

@@ -67,6 +67,7 @@ pub(crate) mod provider;
 mod proxmox;
 mod readiness;
 mod rebuilds;
+mod remedies;
 mod replicas;
 mod restrictions;
 mod shutdowns;

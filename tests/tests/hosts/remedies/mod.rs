@@ -42,6 +42,11 @@ fn the_remedies_for_the_database_work() -> Result<()> {
     run(&table::DATABASE)
 }
 
+#[test]
+fn the_remedies_for_a_lost_host_also_work_as_requests() -> Result<()> {
+    run(&table::REQUESTS)
+}
+
 /// Runs the cases of a group in one cluster. After a failure, the remaining ones get a new cluster.
 #[allow(clippy::print_stderr, reason = "a test that is killed still shows its failed cases")]
 fn run(group: &Group) -> Result<()> {

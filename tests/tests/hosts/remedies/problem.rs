@@ -27,6 +27,14 @@ pub(super) enum Source {
     Mail(&'static str),
 }
 
+/// The form in which a case takes the remedies.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Means {
+    Commands,
+    /// The request of each remedy that has one replaces its command.
+    Requests,
+}
+
 /// A problem that has appeared.
 pub(super) struct Problem {
     source: Source,
@@ -51,6 +59,14 @@ struct Finding {
 struct Remedy {
     purpose: String,
     command: String,
+    request: Option<Request>,
+}
+
+#[derive(Debug, Deserialize)]
+struct Request {
+    method: String,
+    url: String,
+    body: Value,
 }
 
 /// Waits for a problem whose text or remedies contain `text`.
@@ -150,13 +166,26 @@ impl Problem {
     }
 
     /// Runs a remedy on the host that it names, or else on the one that has printed it.
-    fn run(&self, scene: &Scene, Remedy { purpose, command }: &Remedy) -> Result<Ran> {
+    fn run(&self, scene: &Scene, Remedy { purpose, command, request }: &Remedy) -> Result<Ran> {
         let named = scene.site.rack.hosts.iter().position(|host| purpose.contains(&host.name));
         let index = match self.source {
             Source::Local(index) => index,
             _ => named.unwrap_or(0),
         };
-        scene.run(index, command, CONSENT)
+
+        match request.as_ref().filter(|_| scene.means == Means::Requests) {
+            Some(request) => scene.run(index, &request.query(), ""),
+            None => scene.run(index, command, CONSENT),
+        }
+    }
+}
+
+impl Request {
+    /// Returns the command that sends the request, and waits for its operation.
+    fn query(&self) -> String {
+        let Self { method, url, body } = self;
+        let data = if body.is_null() { String::new() } else { format!("--data '{body}'") };
+        format!("lxc query --wait --request {method} {data} '{url}'")
     }
 }
 
@@ -203,7 +232,7 @@ fn in_mail(mail: &str, heading: &str, code: &str) -> Option<Finding> {
 
     let remedy = |line: &&str| {
         let (purpose, command) = line.split_once(": ").unwrap_or((line, ""));
-        Remedy { purpose: purpose.to_owned(), command: command.to_owned() }
+        Remedy { purpose: purpose.to_owned(), command: command.to_owned(), request: None }
     };
     Some(Finding {
         code: code.to_owned(),

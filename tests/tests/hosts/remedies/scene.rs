@@ -12,6 +12,7 @@ use tests::{
     wait::wait_until,
 };
 
+use super::problem::Means;
 use super::table::Group;
 
 /// The content of the file `/data` in each instance.
@@ -22,6 +23,7 @@ const STAND_INS: &str = include_str!("stand_ins.sh");
 
 pub(super) struct Scene {
     pub(super) site: Site,
+    pub(super) means: Means,
     /// The instances that must have their data at the end of the case.
     pub(super) instances: Vec<&'static str>,
     /// The codes of the problems that the case has solved.
@@ -49,8 +51,14 @@ impl Scene {
         let mailbox = Mailbox::in_folder(&site.rack.folder);
         mailbox.serve(site.rack.switch())?;
 
-        let mut scene =
-            Self { site, instances: Vec::new(), solved: Vec::new(), mailbox, old_mails: 0 };
+        let mut scene = Self {
+            site,
+            means: group.means,
+            instances: Vec::new(),
+            solved: Vec::new(),
+            mailbox,
+            old_mails: 0,
+        };
         scene.sh("lxc config set cluster.offline_threshold=11 cluster.images_minimal_replica=1")?;
         scene.launch(BYSTANDER, 0)?;
         Ok(scene)

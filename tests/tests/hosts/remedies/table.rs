@@ -5,11 +5,13 @@ use std::{collections::BTreeSet, fs};
 use anyhow::{Context, Result, ensure};
 use tests::flavour::workspace;
 
+use super::problem::Means;
 use super::{Scene, database, failovers, instances, members, networks, server, services};
 
 /// Cases that share a cluster. Only the last one may leave it unfit for others.
 pub(super) struct Group {
     pub(super) members: u8,
+    pub(super) means: Means,
     pub(super) cases: &'static [Case],
     /// The errors that the cases cause in the logs.
     pub(super) errors: &'static [&'static str],
@@ -20,6 +22,7 @@ pub(super) struct Case(pub(super) &'static [&'static str], pub(super) fn(&mut Sc
 
 pub(super) const SERVER: Group = Group {
     members: 1,
+    means: Means::Commands,
     cases: &[
         Case(&["apparmor-disabled"], server::no_apparmor),
         Case(&["key-without-effect"], server::ignored_key),
@@ -45,6 +48,7 @@ pub(super) const SERVER: Group = Group {
 
 pub(super) const SERVICES: Group = Group {
     members: 1,
+    means: Means::Commands,
     cases: &[
         Case(&["task-failing"], services::failing_task),
         Case(&["backup-failing"], services::failed_backup),
@@ -60,6 +64,7 @@ pub(super) const SERVICES: Group = Group {
 
 pub(super) const MEMBERS: Group = Group {
     members: 3,
+    means: Means::Commands,
     cases: &[
         Case(&["connection-failed"], members::cut_link),
         Case(&["tunnel-broken"], networks::blocked_tunnel),
@@ -77,6 +82,7 @@ pub(super) const MEMBERS: Group = Group {
 
 pub(super) const FAILOVERS: Group = Group {
     members: 3,
+    means: Means::Commands,
     cases: &[
         Case(&["failover-impossible"], failovers::path_of_host),
         Case(&["instance-not-protected"], failovers::address_of_host),
@@ -92,6 +98,7 @@ pub(super) const FAILOVERS: Group = Group {
 
 pub(super) const DATABASE: Group = Group {
     members: 3,
+    means: Means::Commands,
     cases: &[
         Case(&["cluster-restarted", "no-quorum"], database::power_failure),
         Case(&["database-disk-full", "database-lagging"], database::full_disk),
@@ -100,6 +107,13 @@ pub(super) const DATABASE: Group = Group {
         Case(&["no-quorum"], database::lost_majority),
     ],
     errors: &["disk", "has to rejoin its cluster", "Could not rejoin the cluster"],
+};
+
+/// The requests that wait for a lease. The in-process clusters send the others.
+pub(super) const REQUESTS: Group = Group {
+    means: Means::Requests,
+    cases: &[Case(&["failover-pending", "member-offline"], failovers::lost_host)],
+    ..FAILOVERS
 };
 
 /// The codes whose printed remedies other tests on hosts run.
