@@ -1,6 +1,41 @@
 // Generated from shared-api by `UPDATE=1 cargo nextest run --workspace --lib typescript`.
 
 /**
+ * An instance of a lost member.
+ */
+export type Affected = { project: string, name: string,
+/**
+ * The member that has taken it over.
+ */
+failed_over_to: string | null,
+/**
+ * A description of the failover and its loss, or the reason why the instance is unavailable.
+ */
+outcome: string, code: Code, };
+
+/**
+ * The answer to a question that the server may be unable to check.
+ */
+export type Answer = "yes" | "no" | "not-checked";
+
+/**
+ * The conclusions from the protection of an object.
+ */
+export type Assessment = { level: Level,
+/**
+ * The state of an instance's failover.
+ */
+failover: FailoverState | null,
+/**
+ * The events that an instance survives.
+ */
+survives: Survival | null,
+/**
+ * The problems. Their texts do not name the object.
+ */
+findings: Array<Finding>, };
+
+/**
  * A set of identities with the same permissions.
  */
 export type AuthGroup = { name: string, description: string, permissions: Array<Permission>,
@@ -104,6 +139,11 @@ export type ClusterGroup = { description: string,
 members: Array<string>, name: string, };
 
 /**
+ * The kind of a problem. Its name in JSON never changes.
+ */
+export type Code = "no-quorum" | "cluster-restarted" | "member-offline" | "member-unreachable" | "member-evacuated" | "member-outdated" | "member-removed" | "daemon-stopped" | "address-unavailable" | "connection-failed" | "clock-skewed" | "certificate-expiring" | "domain-certificate-failing" | "database-failed" | "database-lagging" | "database-disk-full" | "database-patch-ignored" | "task-failing" | "task-panicked" | "pool-unavailable" | "pool-full" | "size-not-enforced" | "image-unavailable" | "unknown-data" | "unknown-containers" | "network-unavailable" | "network-not-encrypted" | "tunnel-broken" | "ovn-unavailable" | "firewall-blocking" | "directory-inaccessible" | "floating-address-unavailable" | "address-without-dhcp" | "forward-fragile" | "instance-unavailable" | "instance-not-running" | "instance-start-failed" | "instance-crashed" | "instance-restarted" | "instance-paused" | "hypervisor-missing" | "identity-duplicated" | "placement-violated" | "placement-group-missing" | "instance-not-protected" | "instance-failed-over" | "failover-impossible" | "failover-pending" | "failover-waiting" | "failover-suspended" | "backup-failing" | "backup-target-failing" | "notification-failing" | "notification-rejected" | "key-without-effect" | "apparmor-disabled" | "not-checked" | "other";
+
+/**
  * The description of a key. Its texts are Markdown.
  */
 export type Description = { defaultdesc?: string, longdesc: string,
@@ -165,7 +205,7 @@ storage: string, storage_version: string, storage_supported_drivers: Array<Stora
  */
 export type EvacuationStep = { name: string, project: string,
 /**
- * `migrate`, `stop`, or `none` if the instance stays as it is.
+ * `migrate`, `stop`, `none` if the instance stays as it is, or `keep-replica` for an instance of another member.
  */
 action: string,
 /**
@@ -228,13 +268,22 @@ snapshot: string,
  */
 pending: boolean,
 /**
- * The reason why the instance has arrived without an address, or empty.
+ * Whether an operator has acknowledged it.
+ */
+acknowledged?: boolean,
+/**
+ * The reason why the instance has arrived without an address or outside its cluster groups, or empty.
  */
 problem?: string,
 /**
  * The custom volumes that the replica lacked. They were detached, and have stayed on the former member.
  */
 lacks?: Array<string>, };
+
+/**
+ * The way in which an instance would fail over now.
+ */
+export type FailoverState = "automatic" | "suspended" | "manual" | "in-progress" | "waiting" | "not-ready" | "impossible" | "off" | "not-checked";
 
 /**
  * A file in a backup.
@@ -256,9 +305,25 @@ export type FileKind = "file" | "directory" | "symlink" | "special";
  */
 export type Finding = { problem: string,
 /**
- * One line for each command, with the member on which to run it.
+ * One line for each remedy.
  */
-solution: string, };
+solution: string, code: Code, severity: Severity,
+/**
+ * The URL of the object, or empty.
+ */
+entity_url: string,
+/**
+ * The member whose outage causes the problem.
+ */
+caused_by?: string | null, remedies: Array<Remedy>,
+/**
+ * The outcome of an outage for each instance of its member.
+ */
+instances?: Array<Affected>,
+/**
+ * The further problems that end with this one.
+ */
+effects?: Array<Finding>, };
 
 /**
  * The SHA-256 of a certificate's DER, or of the files of an image. Its text form is 64 lower-case hex digits.
@@ -591,6 +656,11 @@ export type JoinTokenMetadata = { addresses: Array<string>, expiresAt: string, f
 export type JsonValue = number | string | boolean | Array<JsonValue> | { [key in string]: JsonValue } | null;
 
 /**
+ * The summary of an assessment, from the best to the worst.
+ */
+export type Level = "protected" | "no-copy" | "unprotected" | "limited" | "critical";
+
+/**
  * The creation, change or deletion of an object.
  */
 export type Lifecycle = {
@@ -659,6 +729,11 @@ configs: { [key in string]: { [key in string]: Group } },
  * The possible permissions by entity type.
  */
 entities: { [key in string]: EntityDescription }, };
+
+/**
+ * The method of a request that changes something.
+ */
+export type Method = "POST" | "PUT" | "PATCH" | "DELETE";
 
 /**
  * The way in which a failover begins.
@@ -748,7 +823,7 @@ export type PermissionInfo = { entity_type: string, url: string, entitlement: st
  */
 export type PlannedFailover = { project: string, name: string,
 /**
- * The name of the new member. It is empty if the instance stays down.
+ * The name of the new member. It is empty if the instance stays on its member.
  */
 target: string,
 /**
@@ -760,7 +835,7 @@ starts: boolean,
  */
 loss: number,
 /**
- * The reason why the instance stays down, or empty.
+ * The reason why the instance stays down, or empty. With a target, its start there has failed.
  */
 reason: string,
 /**
@@ -910,14 +985,48 @@ outage?: string,
  */
 problems: Array<string>,
 /**
+ * Sentences that name the settings which could prevent its start on another member, and were not checked.
+ */
+unchecked?: Array<string>,
+/**
  * The reasons why its forwards and floating addresses would not survive the loss of their member.
  */
-forward_problems?: Array<string>, replicas: Array<Replica>, last_failover: Failover | null, };
+forward_problems?: Array<string>, replicas: Array<Replica>, last_failover: Failover | null,
+/**
+ * The conclusions from the other fields. A server of an earlier release omits them.
+ */
+assessment?: Assessment | null, };
 
 /**
  * Whether an instance would survive the loss of its member now.
  */
 export type Readiness = "ready" | "not-checked" | "not-ready";
+
+/**
+ * A step that solves a problem, or finds its cause.
+ */
+export type Remedy = {
+/**
+ * The effect of the step, the condition for taking it, or the host on which to take it.
+ */
+purpose: string,
+/**
+ * A line for the shell. It is empty if no command can take the step.
+ */
+command: string,
+/**
+ * The request that has the effect of the command, if the API has one.
+ */
+request?: RemedyRequest | null, };
+
+/**
+ * A request to the API.
+ */
+export type RemedyRequest = { method: Method,
+/**
+ * The path with its query.
+ */
+url: string, body: unknown, };
 
 /**
  * A copy of an instance's data on another member.
@@ -1025,6 +1134,23 @@ project: string,
  * The storage pool of a volume.
  */
 pool: string, name: string, };
+
+/**
+ * The events that an instance survives.
+ */
+export type Survival = {
+/**
+ * Whether a snapshot or a backup can undo a wrong change of its files.
+ */
+mistake: Answer,
+/**
+ * Whether it would run on another member, and be reachable at its forwards.
+ */
+loss_of_host: Answer,
+/**
+ * Whether it has a backup outside of the cluster.
+ */
+loss_of_cluster: Answer, };
 
 /**
  * The outcome of a request to suspend or resume automatic failovers.
