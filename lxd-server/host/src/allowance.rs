@@ -183,7 +183,7 @@ mod tests {
 
     use super::*;
 
-    const PIECE: [u8; 100_000] = [1; 100_000];
+    static PIECE: [u8; 100_000] = [1; 100_000];
 
     /// Returns a directory, and an allowance of 450 kB for it and for its files that begin with `kept`.
     fn limited() -> (tempfile::TempDir, Allowance) {

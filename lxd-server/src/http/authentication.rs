@@ -88,7 +88,7 @@ pub(crate) async fn identify(
     if let Some(rule) = rule {
         let admitted = authorization::admit(&state.ctx, &caller, rule, &mut parts).await;
         admitted.inspect_err(|error| {
-            audit::record_rejection(&state.ctx, &caller, rule, &parts, error)
+            audit::record_rejection(&state.ctx, &caller, rule, &parts, error);
         })?;
         parts.extensions.insert(rule);
     }

@@ -25,7 +25,12 @@ pub(crate) struct Slots(Mutex<HashMap<String, Weak<()>>>);
 /// The place of one request, which is free when all its clones are dropped. Other callers need none.
 #[derive(Clone, Default)]
 pub(crate) struct Slot {
-    _request: Option<Arc<Arc<()>>>,
+    _request: Option<Arc<Counted>>,
+}
+
+/// The one reference to its client's count that a request owns.
+struct Counted {
+    _client: Arc<()>,
 }
 
 /// Middleware: rejects a request beyond [`limits::REQUESTS_PER_RESTRICTED_CLIENT`].
@@ -67,7 +72,7 @@ impl Slots {
         if Arc::strong_count(&requests) > limits::REQUESTS_PER_RESTRICTED_CLIENT {
             return Err(Error::new(Kind::Busy, "Too many requests of this client are in progress"));
         }
-        Ok(Slot { _request: Some(Arc::new(requests)) })
+        Ok(Slot { _request: Some(Arc::new(Counted { _client: requests })) })
     }
 }
 

@@ -94,11 +94,11 @@ async fn change(
         let present = expand::find(tx, place.project, name)?;
         let writable = writable(&show(present.clone(), &HashMap::new()).instance);
         unchanged(&writable)?;
-        let value = update(tx, place.who, device_id, &present, change(&writable))?;
+        update(tx, place.who, device_id, &present, change(&writable))?;
 
         let new = instances::by_id(tx, present.row.id)?;
         let detail = new.map(|new| describe(&present.row, &new)).unwrap_or_default();
-        Ok(Detailed { value, detail })
+        Ok(Detailed { value: (), detail })
     });
     let detail = changed.await?.detail;
     reached("instance: changed");
