@@ -93,8 +93,12 @@ function Outcomes({ member }: { member: string }): JSX.Element {
   );
 }
 
-function details({ target, loss, reason, problem, lacks = [] }: PlannedFailover): string {
-  const data = loss > 0 ? `Loses at most ${count(loss, "second")} of data` : "Loses no data";
+function details(planned: PlannedFailover): string {
+  const { target, loss, disks_only, reason, problem, lacks = [] } = planned;
+  const none = disks_only
+    ? "Its disks lose no data, but it may lose its latest snapshots, TPM state and UEFI variables"
+    : "Loses no data";
+  const data = loss > 0 ? `Loses at most ${count(loss, "second")} of data` : none;
   return [target && data, reason, problem, ...lacks.map((volume) => `Loses the volume ${volume}`)]
     .filter(Boolean)
     .join(". ");
