@@ -5,6 +5,9 @@ use std::{
     net::Ipv4Addr,
     path::{Path, PathBuf},
     process::{Child, Command, Output},
+    sync::mpsc::{self, RecvTimeoutError},
+    thread,
+    time::Duration,
 };
 
 use anyhow::{Context, Result};
@@ -49,6 +52,9 @@ while IFS=: read -r _ controllers path; do
     echo "$group"
 done <<<"$(cat /proc/1/cgroup)"
 "#;
+
+/// The time after which the containers of a host that has not ended are resumed again.
+const THAW_PERIOD: Duration = Duration::from_secs(1);
 
 /// Resumes the processes in cgroups. Arguments: a regular expression for their paths, and the directories to search.
 const THAW: &str = r#"
@@ -151,7 +157,7 @@ impl Host {
     pub fn power_off(&mut self) -> Result<()> {
         self.sh("ip link set eth0 down")?;
         self.disconnect_disks()?;
-        // `end` first resumes frozen containers. On a busy machine, the daemon could notice the isolation meanwhile.
+        // `end` first looks for the containers. On a busy machine, the daemon could notice the isolation meanwhile.
         kill(pid(self.namespace.init()), Signal::SIGKILL).context("kill the host")?;
         self.end();
         Ok(())
@@ -159,29 +165,46 @@ impl Host {
 
     /// Kills all processes of the host.
     pub fn end(&mut self) {
-        // The kernel cannot end frozen processes.
-        self.change_cgroups(THAW);
-        self.namespace.end();
+        let mut thaw = self.change_of_cgroups(THAW);
+        let namespace = &mut self.namespace;
+        let (done, ended) = mpsc::channel();
+
+        // The kernel cannot end frozen processes, and the daemon can freeze some until the kill reaches it.
+        thread::scope(|scope| {
+            scope.spawn(move || {
+                namespace.end();
+                let _ = done.send(());
+            });
+            loop {
+                let _ = thaw.as_mut().map(Command::status);
+                if ended.recv_timeout(THAW_PERIOD) != Err(RecvTimeoutError::Timeout) {
+                    break;
+                }
+            }
+        });
         self.remove_cgroups();
     }
 
     /// Removes the cgroups of the host's containers, which the kernel keeps after the processes have ended.
     pub fn remove_cgroups(&self) {
-        self.change_cgroups(REMOVE_CGROUPS);
+        let _ = self.change_of_cgroups(REMOVE_CGROUPS).as_mut().map(Command::status);
     }
 
-    /// Runs a script on the cgroups of the host's containers.
-    fn change_cgroups(&self, script: &str) {
+    /// Returns the command that runs a script on the cgroups of the host's containers, if it has any.
+    fn change_of_cgroups(&self, script: &str) -> Option<Command> {
         let containers = fs::read_dir(self.data().join("run")).into_iter().flatten().flatten();
         let ids: Vec<_> = containers.map(|entry| entry.file_name().display().to_string()).collect();
         let mut change = program::command("/bin/bash");
         change.args(["-c", script, "cgroups"]);
         if !self.cgroups.is_empty() {
-            let _ = change.arg(".*").args(&self.cgroups).status();
-        } else if !ids.is_empty() {
+            change.arg(".*").args(&self.cgroups);
+        } else if ids.is_empty() {
+            return None;
+        } else {
             let paths = format!(r".*/lxd\.(monitor|payload)/({}).*", ids.join("|"));
-            let _ = change.args([&paths, "/sys/fs/cgroup"]).status();
+            change.args([&paths, "/sys/fs/cgroup"]);
         }
+        Some(change)
     }
 
     /// Hides all storage drivers except `dir` from daemons that are started later, because `lxd init` asks additional
