@@ -14,10 +14,10 @@ use lxd_member::db::tables::{instances, new_keys};
 use lxd_member::error::{Error, Result};
 use lxd_member::operations::Progress;
 use lxd_resources::model::expand::{self, Expanded};
-use lxd_resources::model::locks::{files_lock, instance_locks};
+use lxd_resources::model::locks::instance_locks;
 use lxd_resources::model::placement::Together;
 use lxd_resources::model::projects::Place;
-use lxd_workloads::instances::exports::from_backup;
+use lxd_workloads::instances::exports::from_backup::Touched;
 use lxd_workloads::instances::require_group_start;
 use shared_api::backups::{Backup, Kind, RestorePost, Selector};
 use shared_api::config::Map;
@@ -68,12 +68,14 @@ pub(super) async fn run(
     });
     written.await?;
 
+    let touched = Touched::default();
     let mut volumes = Vec::new();
     let mut active = Vec::new();
     for (number, Step { backup, request, present }) in steps.iter().enumerate() {
         let restore = async {
             let mut restore = Restore::begin(ctx, place, access, backup.clone(), progress).await?;
             restore.of_group = Some(volumes.clone());
+            restore.touched = touched.clone();
             restore.retarget().await?;
 
             let attached = restore.instance(request, present.as_deref()).boxed().await;
@@ -83,7 +85,7 @@ pub(super) async fn run(
         let new = restored(place, request);
         let (attached, was_running) = match restore.boxed().await {
             Ok(done) => done,
-            Err(error) if number == 0 && is_unchanged(ctx, present.as_deref()).await => {
+            Err(error) if number == 0 && !touched.get() => {
                 return unmark(ctx, &marked).await.and(Err(error));
             }
             Err(error) => return Err(error.prefix(format_args!(
@@ -193,13 +195,6 @@ fn require_related(tx: &mut Tx<'_>, lineage: &Lineage, named: &str, steps: &[Ste
         "Instance \"{}\" is not the one that was saved with the group; rename or delete it first",
         other.row.name
     )))
-}
-
-/// Returns whether a failed step has certainly left its instance and its volumes as they were.
-async fn is_unchanged(ctx: &Context, present: Option<&Expanded>) -> bool {
-    let Some(Expanded { row, .. }) = present else { return true };
-    !ctx.jobs.is_unfinished(&files_lock(row.id))
-        && from_backup::is_unchanged(ctx, row).await.unwrap_or(false)
 }
 
 /// Returns an error unless an instance is stopped on this member.

@@ -15,7 +15,7 @@ use lxd_member::jobs::Job;
 use lxd_resources::model::expand::{self, Expanded};
 use lxd_resources::model::placement::Together;
 use lxd_resources::model::projects::{self, Place};
-use lxd_workloads::instances::exports::from_backup;
+use lxd_workloads::instances::exports::from_backup::{self, Downloads};
 use lxd_workloads::instances::state;
 use lxd_workloads::volumes::{self, attached};
 use shared_api::backups::RestorePost;
@@ -120,16 +120,9 @@ impl Restore<'_> {
                 Fate::Created(_) | Fate::Reused | Fate::Shared => None,
             });
             let attached = Vec::from_iter(replaced);
-            Box::pin(from_backup::replace(
-                ctx,
-                who,
-                self.progress,
-                &found.row,
-                &index,
-                files,
-                attached,
-            ))
-            .await
+            let downloads = Downloads { root: files, attached, touched: self.touched.clone() };
+            Box::pin(from_backup::replace(ctx, who, self.progress, &found.row, &index, downloads))
+                .await
         });
         restored.await?;
 

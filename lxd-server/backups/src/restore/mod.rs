@@ -33,7 +33,7 @@ use lxd_resources::model::expand::{self, Expanded};
 use lxd_resources::model::projects::{self, Place};
 use lxd_resources::model::schema;
 use lxd_workloads::data::download::Download;
-use lxd_workloads::instances::exports::from_backup::check_replaceable;
+use lxd_workloads::instances::exports::from_backup::{Touched, check_replaceable};
 use lxd_workloads::instances::exports::lost;
 use lxd_workloads::volumes::{self, given_or};
 use serde_json::json;
@@ -55,6 +55,7 @@ struct Restore<'a> {
     notes: Notes,
     /// The volumes that other instances of its group have restored, if the whole group is restored.
     of_group: Option<Vec<Attachment>>,
+    touched: Touched,
 }
 
 /// The object that has the name which a request restores.
@@ -213,7 +214,18 @@ impl<'a> Restore<'a> {
         if !backup.warning.is_empty() {
             notes.add(format!("The backup has a flaw: {}", backup.warning));
         }
-        Ok(Self { ctx, place, access, backup, manifest, lineage, progress, notes, of_group: None })
+        Ok(Self {
+            ctx,
+            place,
+            access,
+            backup,
+            manifest,
+            lineage,
+            progress,
+            notes,
+            of_group: None,
+            touched: Touched::default(),
+        })
     }
 
     /// Creates the instance or volume of the backup, or replaces the `present` one.

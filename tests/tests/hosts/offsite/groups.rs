@@ -40,6 +40,37 @@ fn the_restore_of_a_group_spares_instances_that_only_have_its_names() -> Result<
     scene.finish()
 }
 
+#[test]
+fn a_disk_that_cannot_be_resized_does_not_divide_its_group() -> Result<()> {
+    let scene = Scene::form("group-resize", 1, Driver::Dir)?;
+    let run = |lines: &str| scene.run(0, lines);
+
+    // Without a generation, which machines of 0.4 lack, a restore changes no key.
+    run("lxc placement-group create pair policy=compact rigor=strict together=true
+        lxc profile copy default large; lxc profile device set large root size=8MiB
+        lxc init --empty --vm first -p large -c placement.group=pair
+        lxc config unset first volatile.uuid.generation
+        lxc init busybox second -c placement.group=pair
+        echo old | lxc file push - second/seen
+        lxc snapshot first old --disk-volumes group; lxc backup create offsite first
+        echo new | lxc file push - second/seen")?;
+
+    // No file can have the largest size, which is rounded up to whole blocks.
+    run(&format!(
+        "lxc profile copy large small; lxc profile assign first small
+        lxc profile device set large root size={}",
+        i64::MAX
+    ))?;
+
+    failure(run("lxc restore first old --disk-volumes group"), "not resized")?;
+    ensure!(run("lxc file pull second/seen -")?.trim() == "old");
+
+    run("lxc profile assign first small")?;
+    failure(run("lxc backup restore offsite first --group --replace"), "not resized")?;
+    failure(run("lxc start second"), "only partly restored")?;
+    scene.finish()
+}
+
 fn save_and_restore(driver: Driver) -> Result<()> {
     let scene = Scene::form(&format!("group-{}", driver.name()), 1, driver)?;
     let pool = driver.pool();

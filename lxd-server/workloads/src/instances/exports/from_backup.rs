@@ -45,6 +45,8 @@ use shared_api::config::restrictions::Subject;
 use shared_api::config::{Effective, Map, setting, start_protection};
 use shared_api::exports::{Index, Overrides};
 use shared_api::instances::identity::{is_own_key, remove_own_keys};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use tokio_util::sync::CancellationToken;
 
 /// Creates an instance with the name and pool in the index.
@@ -101,13 +103,6 @@ pub(in crate::instances) fn require_complete(row: &Instance) -> Result<()> {
     Ok(())
 }
 
-/// Returns whether a failed restore has left an instance and its volumes as they were. A restore that ends halfway
-/// marks the instance. If only the resizing of a disk has failed, the machine has a new generation.
-pub async fn is_unchanged(ctx: &Context, before: &Instance) -> Result<bool> {
-    let after = ctx.db.read(|tx| instances::by_id(tx, before.id)).await?;
-    Ok(after.is_none_or(|row| row.config == before.config && require_complete(&row).is_ok()))
-}
-
 /// Returns a locked instance whose files are about to be copied, after the end of any unfinished restore.
 ///
 /// # Errors
@@ -119,6 +114,27 @@ pub async fn read_complete(ctx: &Context, id: InstanceId) -> Result<Expanded> {
     require_complete(&found.row).map(|()| found)
 }
 
+/// The files that replace those of an instance and of some of its volumes.
+pub struct Downloads {
+    pub root: Download,
+    pub attached: Vec<(Volume, Download)>,
+    pub touched: Touched,
+}
+
+/// Tells the caller of a failed replacement whether the former files may have changed. Clones share the value.
+#[derive(Clone, Debug, Default)]
+pub struct Touched(Arc<AtomicBool>);
+
+impl Touched {
+    pub fn get(&self) -> bool {
+        self.0.load(Ordering::SeqCst)
+    }
+
+    fn set(&self, value: bool) {
+        self.0.store(value, Ordering::SeqCst);
+    }
+}
+
 /// Replaces the configuration and the files of an instance, and the files of some of its volumes. It keeps running until
 /// all files have arrived, and is started again afterwards. An instance that another member has [`lost`] comes to this one.
 pub async fn replace(
@@ -127,9 +143,9 @@ pub async fn replace(
     progress: &Progress,
     named: &Instance,
     index: &Index,
-    mut files: Download,
-    attached: Vec<(Volume, Download)>,
+    downloads: Downloads,
 ) -> Result<()> {
+    let Downloads { root: mut files, attached, touched } = downloads;
     let id = named.id;
     let node = ctx.node.id();
     files.saved.disk_bytes = disk::limit(named.kind, index.disk_bytes);
@@ -172,7 +188,9 @@ pub async fn replace(
                 device: new_id(),
                 volumes,
                 is_first_attempt: true,
+                touched: touched.clone(),
             };
+            touched.set(true);
             // From now on, a cancellation must not kill the programs that copy files.
             cancellable(CancellationToken::new(), job.must_finish(action)).await?;
             for (volume, _) in &attached {
@@ -282,6 +300,8 @@ pub struct ReplaceInstance {
     /// False in a stored job, whose earlier attempt may have replaced the volume that fails now.
     #[serde(skip)]
     is_first_attempt: bool,
+    #[serde(skip)]
+    touched: Touched,
 }
 
 impl Finish for ReplaceInstance {
@@ -306,7 +326,10 @@ impl Finish for ReplaceInstance {
                     ));
                     return give_up(ctx, id, error).await;
                 }
-                impossible @ Outcome::Impossible(_) => return Ok(impossible),
+                impossible @ Outcome::Impossible(_) => {
+                    self.touched.set(false);
+                    return Ok(impossible);
+                }
             }
         }
         let stored = ctx.db.write_idempotent(|tx| {
@@ -320,12 +343,15 @@ impl Finish for ReplaceInstance {
                 give_up(ctx, id, error.prefix("Only the files were restored")).await
             }
             Err(error) => Err(error),
-            Ok(()) => {
-                let found = ctx.db.read_local(|tx| expand::by_id(tx, id)).await?;
-                root_disk::finish(ctx, &available_pool(ctx, &found).await?, id).await
-            }
+            Ok(()) => resize(ctx, id).await,
         }
     }
+}
+
+/// Gives the block disk of a restored instance its length.
+pub(in crate::instances) async fn resize(ctx: &Context, id: InstanceId) -> Result<Outcome> {
+    let found = ctx.db.read_local(|tx| expand::by_id(tx, id)).await?;
+    root_disk::finish(ctx, &available_pool(ctx, &found).await?, id).await
 }
 
 /// Stops and deletes an instance that a restore test has created, if it exists.

@@ -4,7 +4,7 @@ use super::expand_saved;
 use super::volumes::changed_volumes;
 use crate::data::failed_over;
 use crate::data::replacement::failed_exchange;
-use crate::instances::exports::from_backup::{give_up, is_unchanged};
+use crate::instances::exports::from_backup::{give_up, require_complete, resize};
 use crate::instances::{addresses, available_pool, change, identities};
 use crate::volumes::parts::Part;
 use base::failpoint::reached;
@@ -20,7 +20,7 @@ use lxd_member::volume_names::instance_volume;
 use lxd_resources::model::delete_protection;
 use lxd_resources::model::expand::{self, Expanded};
 use lxd_resources::model::placement::Together;
-use lxd_resources::model::root_disk::{self, RootDisk};
+use lxd_resources::model::root_disk::RootDisk;
 use serde::{Deserialize, Serialize};
 use shared_api::config::instance::{EVACUATED_FROM, PARTLY_RESTORED, remove_state_keys};
 use shared_api::config::{interface_names, placement, protect, start_protection};
@@ -35,19 +35,15 @@ impl Finish for RestoreGroup {
 
     async fn finish(self, ctx: &Context) -> Result<Outcome> {
         let ids = Vec::from_iter(self.0.iter().map(|one| one.instance));
-        let first = ctx.db.read(|tx| instances::by_id(tx, ids[0])).await?;
 
         for (number, one) in self.0.into_iter().enumerate() {
             let is_first_step = number == 0 && one.is_first_attempt;
-            let error = match Box::pin(one.finish(ctx)).await? {
+            let error = match Box::pin(one.replace(ctx)).await? {
                 Outcome::Complete => continue,
                 Outcome::Impossible(error) => error,
             };
 
-            if is_first_step
-                && let Some(first) = &first
-                && is_unchanged(ctx, first).await?
-            {
+            if is_first_step && !is_marked(ctx, ids[0]).await? {
                 return Ok(Outcome::Impossible(error));
             }
 
@@ -65,8 +61,23 @@ impl Finish for RestoreGroup {
         let unmark = |tx: &mut Tx<'_>| {
             ids.iter().try_for_each(|id| instances::delete_key(tx, *id, PARTLY_RESTORED))
         };
-        ctx.db.write_idempotent(unmark).await.map(|()| Outcome::Complete)
+        ctx.db.write_idempotent(unmark).await?;
+
+        // A disk that keeps its former length still has the data of the snapshot.
+        let mut outcome = Outcome::Complete;
+        for id in ids {
+            if let failed @ Outcome::Impossible(_) = resize(ctx, id).await? {
+                outcome = failed;
+            }
+        }
+        Ok(outcome)
     }
+}
+
+/// Returns whether a restore has left the parts of an instance at different times.
+async fn is_marked(ctx: &Context, id: InstanceId) -> Result<bool> {
+    let row = ctx.db.read(|tx| instances::by_id(tx, id)).await?;
+    Ok(row.is_some_and(|row| require_complete(&row).is_err()))
 }
 
 /// Replaces the files of a stopped instance, then those of its volumes, then its configuration.
@@ -88,6 +99,17 @@ impl Finish for RestoreSnapshot {
     const NAME: &'static str = "restore snapshot";
 
     async fn finish(self, ctx: &Context) -> Result<Outcome> {
+        match Box::pin(self.replace(ctx)).await? {
+            Outcome::Complete => resize(ctx, self.instance).await,
+            impossible @ Outcome::Impossible(_) => Ok(impossible),
+        }
+    }
+}
+
+impl RestoreSnapshot {
+    /// Restores everything but the length of a block disk. If that is impossible in the first attempt, the instance is
+    /// either unchanged or marked.
+    async fn replace(&self, ctx: &Context) -> Result<Outcome> {
         if let Some(outcome) = failed_over::outcome(ctx, self.instance.volume()).await? {
             return Ok(outcome);
         }
@@ -144,12 +166,9 @@ impl Finish for RestoreSnapshot {
             replicas::outdate(tx, self.instance.volume())?;
             store_restored(tx, self.device, row.clone())
         });
-        stored.await?;
-        root_disk::finish(ctx, &pool, self.instance).await
+        stored.await.map(|()| Outcome::Complete)
     }
-}
 
-impl RestoreSnapshot {
     /// Keeps the instance from starting with disks from different moments. An unfinished job would also do so, but would
     /// block the restore that repairs the instance.
     async fn end_halfway(&self, ctx: &Context, cause: &Error) -> Result<Outcome> {
