@@ -7,6 +7,7 @@ use base::id::MemberId;
 use jiff::{SignedDuration, Timestamp};
 use lxd_workloads::instances::follow_schedule;
 use lxd_workloads::replicas::replica_lock;
+use shared_api::paths;
 
 const TOGETHER: &str = "policy=compact rigor=strict together=true";
 const NAMES: [&str; 3] = ["db", "web", "worker"];
@@ -348,6 +349,21 @@ fn a_group_keeps_the_protection_of_a_deleted_instance() -> Outcome {
     assert_eq!(one.key("worker", "replicas.count")?, "");
     replicate(&one);
     assert_eq!(holders(&one, "worker"), ["node2"]);
+    Ok(())
+}
+
+#[test]
+fn a_group_follows_the_policy_of_a_deleted_instance() -> Outcome {
+    let [one] = cluster()?;
+    let keys = json!({"snapshots.schedule": "@daily", "snapshots.expiry": "1w"});
+    one.post(paths::PROTECTION_POLICIES, json!({"name": "daily", "config": keys}))?;
+    launch(&one, json!({"config": {"protect.policy": "daily", "snapshots.expiry": "2w"}}))?;
+    one.act("db", "stop")?;
+    one.delete("/1.0/instances/db")?;
+
+    assert_eq!(one.key("web", "protect.policy")?, "daily");
+    assert_eq!(one.key("web", "snapshots.schedule")?, "");
+    assert_eq!(one.key("web", "snapshots.expiry")?, "2w");
     Ok(())
 }
 
