@@ -53,8 +53,7 @@ async fn delete(stack: &Stack, found: &Found, external: &[String]) -> anyhow::Re
     for one in &found.instances {
         stack.delete_instance(one).await?;
     }
-    let own = found.volumes.iter().filter(|volume| stack.owns(&volume.name, &volume.config));
-    for volume in own.filter(|volume| !external.contains(&volume.name)) {
+    for volume in found.own_volumes(stack).filter(|volume| !external.contains(&volume.name)) {
         stack.delete_volume(volume).await?;
     }
     if let Some(group) = found.group.as_ref().filter(|group| stack.owns(&group.name, &group.config))

@@ -63,6 +63,11 @@ impl Found {
         self.volumes.iter().find(|volume| volume.pool == pool && volume.name == name)
     }
 
+    /// Returns the volumes that were created for the stack.
+    pub(super) fn own_volumes(&self, stack: &Stack) -> impl Iterator<Item = &Volume> {
+        self.volumes.iter().filter(|volume| stack.owns(&volume.name, &volume.config))
+    }
+
     /// Returns a key that the instances have in common.
     fn key(&self, key: &str) -> Option<&str> {
         self.instances.iter().find_map(|one| get(&one.instance.config, key))
@@ -192,7 +197,7 @@ fn chosen<'a>(option: Option<&'a str>, former: Option<&'a str>) -> Option<&'a st
 
 /// Returns the local directories whose data is in volumes of the stack.
 fn directories(stack: &Stack, found: &Found) -> Vec<String> {
-    let own = found.volumes.iter().filter(|volume| stack.owns(&volume.name, &volume.config));
+    let own = found.own_volumes(stack);
     own.filter_map(|volume| volume.config.get(names::DIRECTORY)).cloned().collect()
 }
 
@@ -212,7 +217,7 @@ fn pool(
 ) -> anyhow::Result<String> {
     let of_instance =
         found.instances.first().and_then(|one| root_pool(&one.instance.expanded_devices));
-    let own_volume = found.volumes.iter().find(|volume| stack.owns(&volume.name, &volume.config));
+    let own_volume = found.own_volumes(stack).next();
     let present = of_instance.or(own_volume.map(|volume| volume.pool.as_str()));
 
     if let (Some(present), Some(wanted)) = (present, &settings.storage) {

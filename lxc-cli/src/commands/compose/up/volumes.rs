@@ -73,18 +73,15 @@ pub(super) async fn release(stack: &Stack, volume: &Volume) -> anyhow::Result<()
 
 /// Deletes the copies of files that neither an instance nor a snapshot uses, and names other unused volumes.
 pub(super) async fn prune(stack: &Stack, plan: &Plan) -> anyhow::Result<()> {
-    let Found { instances, volumes, .. } = Found::read(stack).await?;
-    let snapshots = instances.iter().flat_map(|one| one.snapshots.iter().flatten());
+    let found = Found::read(stack).await?;
+    let snapshots = found.instances.iter().flat_map(|one| one.snapshots.iter().flatten());
     let remembered = Vec::from_iter(
         snapshots.flat_map(|one| device::volumes(&one.devices)).map(|(.., name)| name),
     );
 
-    for volume in &volumes {
+    for volume in found.own_volumes(stack) {
         let name = volume.name.as_str();
-        if !stack.owns(name, &volume.config)
-            || !volume.used_by.is_empty()
-            || plan.volumes.contains_key(name)
-        {
+        if !volume.used_by.is_empty() || plan.volumes.contains_key(name) {
             continue;
         }
 
