@@ -231,7 +231,7 @@ pub struct Failover {
     /// Whether an operator has acknowledged it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub acknowledged: bool,
-    /// The reason why the instance has arrived without an address or outside its cluster groups, or empty.
+    /// Sentences about lost data, a missing address, a member outside its cluster groups or a copied volume, or empty.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub problem: String,
     /// The custom volumes that the replica lacked. They were detached, and have stayed on the former member.

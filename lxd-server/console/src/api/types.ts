@@ -276,7 +276,7 @@ pending: boolean,
  */
 acknowledged?: boolean,
 /**
- * The reason why the instance has arrived without an address or outside its cluster groups, or empty.
+ * Sentences about lost data, a missing address, a member outside its cluster groups or a copied volume, or empty.
  */
 problem?: string,
 /**
