@@ -112,7 +112,8 @@ pub fn applied(tx: &mut Tx<'_>, mut instance: Expanded) -> Result<Expanded> {
 }
 
 /// Deletes or hides an instance with `remove`. The keys that its group only had through it pass to the oldest remaining
-/// instance, so the replicas and backups of the others continue.
+/// instance, so the replicas and backups of the others continue. The keys of a policy become copies: the policy itself
+/// would also bring its restore tests, and override the policies of younger instances.
 pub fn bequeath(
     tx: &mut Tx<'_>,
     id: InstanceId,
@@ -122,38 +123,17 @@ pub fn bequeath(
     let mates = if is_ready { Together::by_id(tx, id)?.ids } else { Vec::new() };
     let Some(heir) = mates.into_iter().find(|mate| *mate != id) else { return remove(tx) };
 
-    let policy = get(&super::expand::by_id(tx, id)?.config, POLICY).map(str::to_owned);
-    let former = effective(tx, heir)?;
-    remove(tx)?;
-
-    let lost = |tx: &mut Tx<'_>| -> Result<Map> {
-        let remaining = effective(tx, heir)?;
-        let mut keys = former.clone();
-        keys.retain(|key, value| is_group_key(key) && remaining.get(key) != Some(value));
-        Ok(keys)
+    let effective = |tx: &mut Tx<'_>| {
+        let found = super::expand::by_id(tx, heir)?;
+        applied(tx, found).map(|found| found.config)
     };
+    let mut keys = effective(tx)?;
+    remove(tx)?;
+    let remaining = effective(tx)?;
 
-    // Later changes of the policy would not reach copies of its keys.
-    if let Some(policy) = policy
-        && get(&former, POLICY).is_none()
-        && !lost(tx)?.is_empty()
-    {
-        set_keys(tx, heir, &Map::from([(POLICY.to_owned(), policy)]))?;
-    }
-
-    let keys = lost(tx)?;
-    set_keys(tx, heir, &keys)
-}
-
-/// Returns the configuration of an instance with the keys of its policy and its group.
-fn effective(tx: &mut Tx<'_>, id: InstanceId) -> Result<Map> {
-    let found = super::expand::by_id(tx, id)?;
-    applied(tx, found).map(|found| found.config)
-}
-
-fn set_keys(tx: &mut Tx<'_>, id: InstanceId, keys: &Map) -> Result<()> {
-    keys.keys().try_for_each(|key| instances::delete_key(tx, id, key))?;
-    instances::add_keys(tx, id, keys)
+    keys.retain(|key, value| is_group_key(key) && remaining.get(key) != Some(value));
+    keys.keys().try_for_each(|key| instances::delete_key(tx, heir, key))?;
+    instances::add_keys(tx, heir, &keys)
 }
 
 /// Returns the URLs of the policies, projects, profiles, instances and volumes that set a key to a value.

@@ -353,17 +353,17 @@ fn a_group_keeps_the_protection_of_a_deleted_instance() -> Outcome {
 }
 
 #[test]
-fn a_group_follows_the_policy_of_a_deleted_instance() -> Outcome {
+fn the_restore_tests_of_a_deleted_instance_end_with_it() -> Outcome {
     let [one] = cluster()?;
-    let keys = json!({"snapshots.schedule": "@daily", "snapshots.expiry": "1w"});
+    let keys = json!({"snapshots.schedule": "@daily", "backups.test.command": "pg_isready"});
     one.post(paths::PROTECTION_POLICIES, json!({"name": "daily", "config": keys}))?;
-    launch(&one, json!({"config": {"protect.policy": "daily", "snapshots.expiry": "2w"}}))?;
+    launch(&one, config("protect.policy", "daily"))?;
     one.act("db", "stop")?;
     one.delete("/1.0/instances/db")?;
 
-    assert_eq!(one.key("web", "protect.policy")?, "daily");
-    assert_eq!(one.key("web", "snapshots.schedule")?, "");
-    assert_eq!(one.key("web", "snapshots.expiry")?, "2w");
+    assert_eq!(one.key("web", "snapshots.schedule")?, "@daily");
+    assert_eq!(one.key("web", "protect.policy")?, "");
+    assert_eq!(one.key("web", "backups.test.command")?, "");
     Ok(())
 }
 
