@@ -62,7 +62,8 @@ fn a_disk_that_cannot_be_resized_does_not_divide_its_group() -> Result<()> {
         i64::MAX
     ))?;
 
-    failure(run("lxc restore first old --disk-volumes group"), "not resized")?;
+    let cause = "\"first\": The root disk was replaced, but not resized";
+    failure(run("lxc restore second old --disk-volumes group"), cause)?;
     ensure!(run("lxc file pull second/seen -")?.trim() == "old");
 
     run("lxc profile assign first small")?;

@@ -190,7 +190,6 @@ pub async fn replace(
                 is_first_attempt: true,
                 touched: touched.clone(),
             };
-            touched.set(true);
             // From now on, a cancellation must not kill the programs that copy files.
             cancellable(CancellationToken::new(), job.must_finish(action)).await?;
             for (volume, _) in &attached {
@@ -310,7 +309,11 @@ impl Finish for ReplaceInstance {
     async fn finish(self, ctx: &Context) -> Result<Outcome> {
         let id = self.instance;
         let node = ctx.node.id();
+
+        // After an error, the job is repeated without its caller.
+        self.touched.set(true);
         if let Some(outcome) = failed_over::outcome(ctx, id.volume()).await? {
+            self.touched.set(false);
             return Ok(outcome);
         }
         // The file helpers of the instance would still use the old files.

@@ -66,8 +66,9 @@ impl Finish for RestoreGroup {
         // A disk that keeps its former length still has the data of the snapshot.
         let mut outcome = Outcome::Complete;
         for id in ids {
-            if let failed @ Outcome::Impossible(_) = resize(ctx, id).await? {
-                outcome = failed;
+            if let Outcome::Impossible(error) = resize(ctx, id).await? {
+                let name = ctx.db.read(|tx| expand::by_id(tx, id)).await?.row.name;
+                outcome = Outcome::Impossible(error.prefix(format_args!("Instance \"{name}\"")));
             }
         }
         Ok(outcome)
