@@ -51,19 +51,24 @@ fn a_disk_that_cannot_be_resized_does_not_divide_its_group() -> Result<()> {
         lxc init --empty --vm first -p large -c placement.group=pair
         lxc config unset first volatile.uuid.generation
         lxc init busybox second -c placement.group=pair
+        lxc init --empty --vm third -p large -c placement.group=pair
         echo old | lxc file push - second/seen
         lxc snapshot first old --disk-volumes group; lxc backup create offsite first
         echo new | lxc file push - second/seen")?;
 
     // No file can have the largest size, which is rounded up to whole blocks.
     run(&format!(
-        "lxc profile copy large small; lxc profile assign first small
+        "lxc profile copy large small; lxc profile assign first small; lxc profile assign third small
         lxc profile device set large root size={}",
         i64::MAX
     ))?;
 
-    let cause = "\"first\": The root disk was replaced, but not resized";
-    failure(run("lxc restore second old --disk-volumes group"), cause)?;
+    let restored = run("lxc restore second old --disk-volumes group");
+    let error = format!("{:#}", restored.err().context("The restore has succeeded")?);
+    for name in ["first", "third"] {
+        let cause = format!("\"{name}\": The root disk was replaced, but not resized");
+        ensure!(error.contains(&cause), "{error}");
+    }
     ensure!(run("lxc file pull second/seen -")?.trim() == "old");
 
     run("lxc profile assign first small")?;

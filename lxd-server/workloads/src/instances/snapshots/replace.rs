@@ -64,15 +64,25 @@ impl Finish for RestoreGroup {
         ctx.db.write_idempotent(unmark).await?;
 
         // A disk that keeps its former length still has the data of the snapshot.
-        let mut outcome = Outcome::Complete;
-        for id in ids {
-            if let Outcome::Impossible(error) = resize(ctx, id).await? {
-                let name = ctx.db.read(|tx| expand::by_id(tx, id)).await?.row.name;
-                outcome = Outcome::Impossible(error.prefix(format_args!("Instance \"{name}\"")));
-            }
-        }
-        Ok(outcome)
+        resize_all(ctx, &ids).await
     }
+}
+
+/// Gives the disks of restored instances their lengths. The outcome names each instance for which that is impossible.
+async fn resize_all(ctx: &Context, ids: &[InstanceId]) -> Result<Outcome> {
+    let mut outcome = Outcome::Complete;
+
+    for id in ids {
+        let Outcome::Impossible(error) = resize(ctx, *id).await? else { continue };
+        let name = ctx.db.read(|tx| expand::by_id(tx, *id)).await?.row.name;
+        let mut error = error.prefix(format_args!("Instance \"{name}\""));
+
+        if let Outcome::Impossible(former) = outcome {
+            error.message = format!("{}; {}", former.message, error.message);
+        }
+        outcome = Outcome::Impossible(error);
+    }
+    Ok(outcome)
 }
 
 /// Returns whether a restore has left the parts of an instance at different times.
