@@ -103,6 +103,10 @@ class Trial:
         if "timeout" in self.example.query:
             case.query = self.example.query
 
+        # A followed log only ends when its instance is stopped.
+        if self.id == "get_instances_name_console":
+            objects.set_running("follow" not in (case.query or {}))
+
         self.sent += 1
         try:
             response = case.call(objects.URL, objects.session, timeout=objects.TIMEOUT_SECONDS)
