@@ -140,6 +140,29 @@ fn a_member_keeps_its_database_in_a_power_failure_right_after_its_join() -> Resu
 }
 
 #[test]
+fn a_member_starts_instances_with_the_changes_right_before_its_power_failure() -> Result<()> {
+    let mut rack = Rack::new("power-changes", Flavour::Ours, 3)?;
+    rack.hosts[1].separate_cgroups()?;
+    rack.hosts[1].add_disk(Host::DATA_DISK)?;
+    let _cluster = Cluster::form(&rack)?;
+
+    let host = &mut rack.hosts[1];
+    image::busybox()?.import(host)?;
+    host.sh("lxc launch busybox web --target node2; sync --file-system /run/lxd
+        lxc network create late; lxc config device add web eth1 nic network=late name=eth1
+        lxc profile create last")?;
+
+    host.power_off()?;
+    rack.reboot(1)?;
+    let host = &mut rack.hosts[1];
+    host.separate_cgroups()?;
+    Daemon::start_ready(host)?;
+
+    host.sh("lxc exec web -- ip link show eth1")?;
+    rack.finish()
+}
+
+#[test]
 fn a_copy_fails_if_its_data_does_not_reach_the_disk() -> Result<()> {
     let mut rack = Rack::new("failing-flush", Flavour::Ours, 1)?;
     rack.expect_error("thin");

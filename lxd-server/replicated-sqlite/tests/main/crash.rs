@@ -120,6 +120,21 @@ async fn a_state_older_than_its_snapshot_is_rebuilt() {
     assert_eq!(within(cluster.db(1).read(|tx| get(tx, "a"))).await.unwrap(), Some(2));
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn the_only_voter_opens_with_all_writes_after_a_power_cut() {
+    let mut cluster = Cluster::start(1, Options::default()).await;
+    within(cluster.db(1).write(|tx| add(tx, "a", 1))).await.unwrap();
+    cluster.close(1).await;
+    // Neither file is synced after a write.
+    for name in ["state-0.db-wal", "raft.mark"] {
+        std::fs::write(cluster.dir(1).join(name), "").unwrap();
+    }
+
+    let db = reopen(&cluster).await.unwrap();
+    assert_eq!(db.read_local(|tx| get(tx, "a")).await.unwrap(), Some(1));
+    db.close().await;
+}
+
 /// Starts a group and damages a follower by a statement. (A closed member would notice the damage when it is opened.)
 async fn damaged(damage: &'static str, options: Options) -> (Cluster, u64) {
     let cluster = Cluster::start(3, options).await;
