@@ -1,9 +1,13 @@
 //! `lxc compose` with small images. The steps are the functions of `steps.sh`.
 
-use anyhow::Result;
+use std::io::{BufRead, BufReader};
+use std::process::{Command, Stdio};
+
+use anyhow::{Context, Result, ensure};
 use serde_json::json;
 use tests::{
     cluster::Cluster,
+    daemon::Daemon,
     flavour::{self, Flavour},
     rack::Rack,
     registry::{Application, Layer, Registry},
@@ -18,7 +22,10 @@ pub(super) struct Scene {
 
 impl Scene {
     pub(super) fn new(name: &str, members: u8) -> Result<Self> {
-        let rack = Rack::new(name, Flavour::Ours, members)?;
+        Self::on(Rack::new(name, Flavour::Ours, members)?)
+    }
+
+    pub(super) fn on(rack: Rack) -> Result<Self> {
         let registry = Registry::start(&rack)?;
         registry.add_remote(&rack.hosts[0], "hub")?;
 
@@ -37,12 +44,35 @@ impl Scene {
     }
 
     pub(super) fn run(&self, steps: &str) -> Result<()> {
-        let host = &self.rack.hosts[0];
-        let mut bash = host.command("/bin/bash")?;
+        self.rack.hosts[0].stdout(&mut self.script(steps)?, "").map(drop)
+    }
+
+    /// Runs `lxc compose up`, and restarts the first host with a power failure when its second step begins.
+    /// Returns the last line of the command, which has succeeded if it has fewer steps.
+    pub(super) fn cut_power_in_second_step(&mut self) -> Result<String> {
+        let mut script = self.script("lxc compose up")?;
+        let host = &mut self.rack.hosts[0];
+        let mut up = host.spawn(script.stdout(Stdio::piped()))?;
+        let mut output = BufReader::new(up.stdout.take().context("open the output")?).lines();
+        let lines = output.by_ref().take(2).collect::<Result<Vec<_>, _>>()?;
+        let last = lines.last().cloned().unwrap_or_default();
+
+        if lines.len() < 2 || last.contains("is up") {
+            ensure!(up.wait()?.success(), "up has failed after {lines:?}");
+        }
+
+        host.power_off()?;
+        self.rack.reboot(0)?;
+        self.rack.hosts[0].separate_cgroups()?;
+        Daemon::start_ready(&self.rack.hosts[0]).map(|_| last)
+    }
+
+    fn script(&self, steps: &str) -> Result<Command> {
+        let mut bash = self.rack.hosts[0].command("/bin/bash")?;
         bash.args(["-c", &format!(r#". "$0/steps.sh"; {steps}"#)])
             .env("REGISTRY", self.registry.url());
         bash.arg(flavour::workspace().join("tests/tests/hosts/applications/compose"));
-        host.stdout(&mut bash, "").map(drop)
+        Ok(bash)
     }
 
     pub(super) fn finish(self) -> Result<()> {

@@ -233,6 +233,38 @@ interrupt() {
     rejected 'snapshots: before-update-1$' lxc compose rollback none
 }
 
+# The host has lost its power in the steps of the first `up`.
+change_after_power_failures() {
+    lxc compose up
+    prints '^migrate,COMPLETED my_db,HEALTHY web,RUNNING$' states
+    eventually curl -s 10.0.0.1:8080
+    prints '^one$' curl -s 10.0.0.1:8080
+    prints '^seed hunter2$' inside web 'echo $(cat /uploads/first /run/secrets/password)'
+
+    inside web 'echo changed >/uploads/first; sync /uploads/first'
+    inside my_db 'echo kept >/state/note; sync /state/note /state'
+    echo two >page.html
+    sed -i 's/SCHEMA=1/SCHEMA=2/; s/container_name: store/&\n    environment: [VERSION=2]/' compose.yaml
+}
+
+# The host has lost its power in the steps of an update of all services.
+roll_back_after_power_failures() {
+    lxc compose up
+    prints '^migrate,COMPLETED my_db,HEALTHY web,RUNNING$' states
+    eventually curl -s 10.0.0.1:8080
+    prints '^two$' curl -s 10.0.0.1:8080
+    prints '^changed$' inside web 'cat /uploads/first'
+    prints '^2 kept$' inside my_db 'echo $VERSION $(cat /state/note)'
+
+    rejected 'snapshots: before-update-1$' lxc compose rollback none
+    lxc compose rollback --force
+    prints '^one changed$' inside web 'echo $(cat /www/index.html /uploads/first)'
+    prints '^kept$' inside my_db 'echo $VERSION $(cat /state/note)'
+
+    lxc compose down --volumes
+    prints '^$' find /run/lxd/storage-pools/local -mindepth 2 -maxdepth 2 ! -path '*/images/*'
+}
+
 as_tenant() {
     write_stack
     lxc network create shopnet ipv6.address=none

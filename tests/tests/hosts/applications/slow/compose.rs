@@ -1,6 +1,7 @@
 //! The life of a stack with small images.
 
-use anyhow::Result;
+use anyhow::{Result, bail};
+use tests::{flavour::Flavour, host::Host, rack::Rack};
 
 use crate::applications::compose::Scene;
 
@@ -49,8 +50,35 @@ fn up_continues_after_an_interruption_at_each_step() -> Result<()> {
 }
 
 #[test]
+fn up_continues_after_a_power_failure_in_each_step() -> Result<()> {
+    let mut rack = Rack::new("compose-power", Flavour::Ours, 1)?;
+    rack.hosts[0].separate_cgroups()?;
+    rack.hosts[0].add_disk(Host::DATA_DISK)?;
+    let mut scene = Scene::on(rack)?;
+
+    scene.run("write_stack")?;
+    up_with_power_failures(&mut scene)?;
+    scene.run("change_after_power_failures")?;
+    up_with_power_failures(&mut scene)?;
+    scene.run("roll_back_after_power_failures")?;
+    scene.finish()
+}
+
+#[test]
 fn a_restricted_client_runs_a_stack_in_a_prepared_project() -> Result<()> {
     let scene = Scene::new("compose-tenant", 2)?;
     scene.run("as_tenant")?;
     scene.finish()
+}
+
+fn up_with_power_failures(scene: &mut Scene) -> Result<()> {
+    let mut steps = Vec::new();
+    for _ in 0..50 {
+        let step = scene.cut_power_in_second_step()?;
+        if step.contains("is up") {
+            return Ok(());
+        }
+        steps.push(step);
+    }
+    bail!("up makes no progress: {steps:?}")
 }
