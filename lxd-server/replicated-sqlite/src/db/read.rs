@@ -6,7 +6,7 @@ use crate::sqlite::connection::pause;
 use crate::sqlite::tx::Tx;
 use std::time::Duration;
 use tokio::sync::oneshot;
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, sleep, timeout_at};
 
 impl Db {
     /// Reads a state that is at least as new as the call (linearizable). The closure may only read.
@@ -51,11 +51,15 @@ impl Db {
         work(&mut tx)
     }
 
-    /// Waits until local reads include the entries in this member's log, but no longer than `limit`. A power cut returns
-    /// the replica to an earlier state, until a majority confirms these entries.
+    /// Waits until local reads include the entries in this member's log, `limit` has passed, or the member has stopped.
+    /// A power cut returns the replica to an earlier state, until a majority confirms these entries.
     pub async fn wait_for_log(&self, limit: Duration) {
         let member = &self.0.member;
-        let _ = timeout(limit, member.store.applied(member.log.durable())).await;
+        tokio::select! {
+            () = member.store.applied(member.log.durable()) => {}
+            () = member.view.stopped() => {}
+            () = sleep(limit) => {}
+        }
     }
 
     /// Waits until this member has applied all entries that were committed before the call.

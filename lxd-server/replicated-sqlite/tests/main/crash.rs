@@ -8,6 +8,7 @@ use std::io::{BufRead, BufReader, Write};
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 /// The directory of the child process of [`every_acknowledged_write_survives_kill_9`], which runs the same test.
 const DIR: &str = "REPLICATED_SQLITE_CRASH_DIR";
@@ -124,15 +125,33 @@ async fn a_state_older_than_its_snapshot_is_rebuilt() {
 async fn the_only_voter_opens_with_all_writes_after_a_power_cut() {
     let mut cluster = Cluster::start(1, Options::default()).await;
     within(cluster.db(1).write(|tx| add(tx, "a", 1))).await.unwrap();
-    cluster.close(1).await;
-    // Neither file is synced after a write.
-    for name in ["state-0.db-wal", "raft.mark"] {
-        std::fs::write(cluster.dir(1).join(name), "").unwrap();
-    }
+    cut_power(&mut cluster).await;
 
     let db = reopen(&cluster).await.unwrap();
     assert_eq!(db.read_local(|tx| get(tx, "a")).await.unwrap(), Some(1));
     db.close().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_stopped_member_does_not_wait_for_its_log() {
+    let mut cluster = Cluster::start(3, Options::default()).await;
+    cut_power(&mut cluster).await;
+
+    let db = reopen(&cluster).await.unwrap();
+    assert!(db.last_applied() < db.metrics().log_index);
+    db.close().await;
+    within(db.wait_for_log(Duration::from_hours(1))).await;
+}
+
+/// Closes all members, and empties the files that they do not sync after a write.
+async fn cut_power(cluster: &mut Cluster) {
+    for id in Vec::from_iter(cluster.members.keys().copied()) {
+        cluster.close(id).await;
+
+        for name in ["state-0.db-wal", "raft.mark"] {
+            std::fs::write(cluster.dir(id).join(name), "").unwrap();
+        }
+    }
 }
 
 /// Starts a group and damages a follower by a statement. (A closed member would notice the damage when it is opened.)
