@@ -153,11 +153,19 @@ fn both_clients_create_and_delete_btrfs_pools() -> Result<()> {
         let shown = lxc("storage list --format csv")?;
         ensure!(shown.contains("p,btrfs,"), "{shown}");
         pools_in_files_grow(first, second)?;
+
+        // The list has the loop devices of all tests, whose files can have the same path.
+        let list = "losetup --list --raw --noheadings --output NAME,BACK-MAJ:MIN,BACK-INO";
+        let device = first.sh(&format!("{list} --associated {image}"))?;
+        ensure!(device.lines().count() == 1, "{device}");
+
         lxc("storage delete p")?;
         ensure!(disk.signatures()?.is_empty(), "{}", disk.signatures()?);
         let remaining =
-            first.sh("ls /run/lxd/disks /run/lxd/storage-pools || :; losetup --list")?;
-        ensure!(!remaining.contains("p.img") && !remaining.contains("\np\n"), "{remaining}");
+            first.sh(&format!("ls /run/lxd/disks /run/lxd/storage-pools || :; {list}"))?;
+        for trace in ["p.img", "\np\n", &device] {
+            ensure!(!remaining.contains(trace), "{remaining}");
+        }
     }
     a_failed_part_is_created_later(first, second)?;
     // A pool whose file is missing does not prevent the start, and can be deleted.
