@@ -50,7 +50,7 @@ fn up_continues_after_an_interruption_at_each_step() -> Result<()> {
 }
 
 #[test]
-fn up_continues_after_a_power_failure_in_each_step() -> Result<()> {
+fn up_continues_after_repeated_power_failures() -> Result<()> {
     let mut rack = Rack::new("compose-power", Flavour::Ours, 1)?;
     rack.hosts[0].separate_cgroups()?;
     rack.hosts[0].add_disk(Host::DATA_DISK)?;
