@@ -2,6 +2,7 @@
 
 use super::*;
 use host::instance::Ending;
+use lxd_workloads::instances::state;
 
 const WEB: &str = "/1.0/instances/web";
 
@@ -119,6 +120,24 @@ fn an_instance_starts_again_if_the_daemon_restarts_during_its_shutdown() -> Outc
     wait_until_eq(|| one.containers.take_calls(), ["halt web"]);
     one.containers.exit("web", Ending::Stop);
     wait_until_eq(|| one.containers.take_calls(), ["start web"]);
+    Ok(())
+}
+
+#[test]
+fn an_instance_that_has_to_leave_is_not_killed_without_a_timeout() -> Outcome {
+    let [mut one] = cluster()?;
+    one.launch("web", json!({}))?;
+    one.containers.set_fault(Some(Fault::Halt));
+
+    let id = one.containers.instance("web").unwrap().id;
+    let stop = state::stop_within(one.ctx(), id, std::time::Duration::from_millis(50));
+    let error = one.block_on(Box::pin(stop)).unwrap_err().to_string();
+    assert!(error.contains("\"web\" has not shut down"), "{error}");
+    assert_eq!(one.places(), "web Running node1");
+
+    // It still counts as running.
+    one.reset();
+    assert_eq!(one.places(), "web Running node1");
     Ok(())
 }
 

@@ -23,6 +23,7 @@ use lxd_resources::model::locks::{files_lock, place_lock};
 use lxd_resources::model::names::instance_url;
 use shared_api::config::{Effective, setting, start_protection};
 use shared_api::instances::InstanceStatePut;
+use shared_api::instances::application::is_application;
 use shared_api::operations::Operation;
 use shared_api::reason::Reason;
 use std::time::Duration;
@@ -218,8 +219,10 @@ async fn restart(ctx: &Context, id: InstanceId, how: Stop) -> Result<()> {
     start_again(ctx, id).await
 }
 
-/// Time that a running instance has to stop before it leaves this host. `boot.host_shutdown_timeout` can extend it.
+/// Shortest time that an instance has to stop before it is killed, because it has to leave this host.
 pub const STOP_TIMEOUT: Duration = Duration::from_secs(30);
+/// Time after which a move or evacuation fails if its instance has not shut down, and must not be killed.
+const SHUTDOWN_WAIT: Duration = Duration::from_secs(300);
 
 /// Returns whether an instance is running or waits for a start, or was running when the host went down.
 pub async fn is_active(ctx: &Context, id: InstanceId) -> Result<bool> {
@@ -343,22 +346,38 @@ async fn record_stop(
     apply::remove_rules(ctx, id).await
 }
 
-/// Stops an instance that the caller has locked, if it runs, because it has to leave this host. It is killed if it does not stop in time.
+/// Stops an instance that the caller has locked, if it runs, because it has to leave this host.
+///
+/// # Errors
+/// It has not shut down in time. Only an application, or an instance with `boot.host_shutdown_timeout`, is killed then.
 pub async fn stop_in_time(ctx: &Context, id: InstanceId) -> Result<()> {
+    stop_within(ctx, id, SHUTDOWN_WAIT).await
+}
+
+/// Like [`stop_in_time`], with this time for an instance that must not be killed.
+pub async fn stop_within(ctx: &Context, id: InstanceId, wait: Duration) -> Result<()> {
     if !ctx.runtime.is_running(id) {
         return Ok(());
     }
 
-    let config = ctx
-        .db
-        .read_local(|tx| expand::by_id(tx, id))
-        .await
-        .map(|found| found.config)
-        .unwrap_or_default();
-    let seconds =
-        Effective::instance(&config).parsed(setting::instance::BOOT_HOST_SHUTDOWN_TIMEOUT);
-    let limit = Duration::from_secs(seconds).max(STOP_TIMEOUT);
-    record_stop(ctx, id, halt_in_time(ctx, id, limit)).await
+    let Expanded { row, config, .. } = ctx.db.read_local(|tx| expand::by_id(tx, id)).await?;
+    let key = setting::instance::BOOT_HOST_SHUTDOWN_TIMEOUT;
+    if config.contains_key(key.name) || is_application(&config) {
+        let limit = Duration::from_secs(Effective::instance(&config).parsed(key));
+        return record_stop(ctx, id, halt_in_time(ctx, id, limit.max(STOP_TIMEOUT))).await;
+    }
+
+    let shut_down = async {
+        match halt(ctx, id, Stop::Clean(Some(wait))).await {
+            Err(error) if ctx.runtime.is_running(id) => Err(error.prefix(format_args!(
+                "Instance \"{}\" has not shut down; stop it with \"lxc stop --force\", or set \"{}\" to have it \
+                 killed after that many seconds",
+                row.name, key.name
+            ))),
+            _ => Ok(()),
+        }
+    };
+    record_stop(ctx, id, shut_down).await
 }
 
 /// Shuts a container down, and kills it after a time limit.
