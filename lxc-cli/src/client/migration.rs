@@ -38,9 +38,10 @@ struct Waiting<'a> {
     secret: String,
 }
 
-/// Returns whether two servers can copy to each other. LXD and earlier releases cannot.
+/// Returns whether two servers can copy to each other. LXD and release 0.5 have other protocols.
 pub(crate) async fn can_migrate(one: &Client, other: &Client) -> anyhow::Result<bool> {
-    let extension = extensions::COPY_BETWEEN_CLUSTERS;
+    // The protocol got its present version together with this extension.
+    let extension = extensions::EXPORT_VOLUMES;
     Ok(one.supports(extension).await? && other.supports(extension).await?)
 }
 

@@ -195,16 +195,12 @@ pub const TRANSFER_WINDOW_BYTES: usize = 16 << 20;
 pub const MIGRATION_SILENCE: Duration = Duration::from_secs(60);
 /// Size of the checksums that another cluster sends for a refresh, in bytes. A copy with more receives all data.
 pub const CHECKSUMS_BYTES_MAX: u64 = 128 << 20;
-/// Memory for the list of unchanged files in one volume or snapshot that another cluster sends, in bytes.
-pub const LISTING_BYTES_MAX: usize = 512 << 20;
 /// Time after which an export or import fails if its client neither reads nor sends.
 pub const ARCHIVE_SILENCE: Duration = Duration::from_secs(600);
 /// Rounds in which a running instance is moved, including the one after it has stopped.
 pub const PRECOPY_ROUNDS_MAX: u32 = 8;
 /// Duration of a round that is short enough to stop the instance for the next one.
 pub const PRECOPY_ROUND_GOAL: Duration = Duration::from_millis(500);
-/// Files of a volume that are compared with those of another cluster or an earlier release. Further ones are always sent.
-pub const UNCHANGED_FILES_MAX: usize = 1_000_000;
 /// Memory for the list of a volume's files, if its changes are found file by file. It suffices for about five million files.
 pub const TREE_LISTING_BYTES_MAX: usize = 1 << 30;
 /// Levels of directories in such a volume. Deleting a replica needs a descriptor and a stack frame for each.

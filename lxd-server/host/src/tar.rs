@@ -47,16 +47,9 @@ const LARGE_RECORDS: &str = "--record-size=256K";
 /// The exit status if files have changed while they were read. The archive is still valid.
 pub(super) const FILES_CHANGED: i32 = 1;
 
-/// Returns a program that writes a directory to its standard output, except for some files. Their paths start with `./`.
-pub(super) fn send<'a>(directory: &Path, except: impl Iterator<Item = &'a str>) -> Program {
-    let except = except.filter(|path| can_leave_out(path));
-    let lines = String::from_iter(except.flat_map(|path| [path, "\n"]));
-    create().arg("--exclude-from=-").stdin(lines).arg("--directory").arg(directory).arg(".")
-}
-
-/// Returns whether [`send`] can leave out a file. Its list has no way to escape characters.
-pub(super) fn can_leave_out(name: &str) -> bool {
-    !name.contains(['\n', '\\']) && !name.ends_with(char::is_whitespace)
+/// Returns a program that writes a directory to its standard output.
+pub(super) fn send(directory: &Path) -> Program {
+    create().arg("--directory").arg(directory).arg(".")
 }
 
 /// Returns a program that extracts the output of [`send`] from its standard input into a directory.

@@ -65,16 +65,76 @@ fn both_clients_copy_and_move_between_clusters_in_all_modes() -> Result<()> {
         lxc query '/1.0/instances/web/snapshots/second?project=other'")?;
     ensure!(phases(far, &volume("old"))? == "one\n");
 
-    script(near, "lxc storage volume attach local data web /data")?;
+    rack.finish()
+}
+
+#[test]
+fn attached_volumes_go_to_another_cluster_with_their_instance() -> Result<()> {
+    let rack = Rack::new("copy-volumes", Ours, 2)?;
+    let _daemons = connect(&rack)?;
+    let [near, far] = &rack.hosts[..] else { bail!("two hosts") };
+    fill(near)?;
+    script(near, "lxc storage volume attach local data web /data; lxc start web")?;
     script(far, "lxc storage volume create local data")?;
-    for line in ["copy web far:", "copy web far: --refresh", "move web far:"] {
-        refused(run(near, Ours, line), "--device data,source=data")?;
+    let source = |name: &str| script(far, &format!("lxc config device get {name} data source"));
+
+    // The unrelated volume keeps its name and its files, and the snapshot for the copy is gone.
+    run(near, Ours, "copy web far:")?;
+    run(near, Debian, "copy web far:second --stateless --mode push")?;
+    for name in ["web", "second"] {
+        ensure!(source(name)? == format!("{name}-data\n"));
+        ensure!(phases(far, &volume(&format!("{name}-data")))? == "one\ntwo\n");
     }
-    for mode in ["pull", "push", "relay"] {
-        run(near, Ours, &format!("copy web far:{mode} --mode {mode} --device data,source=data"))?;
+    ensure!(phases(far, &volume("data"))?.is_empty());
+    for host in [near, far] {
+        wait_until("no temporary snapshot remains", LIMIT, || {
+            script(host, "find . -name 'copy-*'").ok().filter(String::is_empty)
+        })?;
     }
-    run(near, Ours, "copy web far:pull --refresh")?;
-    refused(run(near, Debian, "copy web far:second"), "belongs to another instance")?;
+
+    // A refresh only overwrites the volume on request.
+    script(near, "lxc exec web -- sh -c 'echo three >/data/phase'")?;
+    refused(run(near, Ours, "copy web far: --refresh"), "--disk-volumes all-exclusive")?;
+    run(near, Ours, "copy web far: --refresh --disk-volumes root")?;
+    ensure!(phases(far, &volume("web-data"))? == "one\ntwo\n");
+    run(near, Ours, "copy web far: --refresh --disk-volumes all-exclusive")?;
+    ensure!(phases(far, &volume("web-data"))? + &source("web")? == "one\nthree\nweb-data\n");
+
+    // A chosen volume is attached by its name, and a shared one has to be chosen.
+    run(near, Ours, "copy web far:chosen --device data,source=data")?;
+    ensure!(source("chosen")? == "data\n");
+    script(near, "lxc init --empty reader; lxc storage volume attach local data reader /data")?;
+    refused(run(near, Ours, "move web far:moved --stateless"), "--device data,source=data")?;
+
+    script(near, "lxc delete reader; lxc move web far:moved --stateless")?;
+    ensure!(far.lxc(&["exec", "moved", "cat", "/data/phase"])? == "three\n");
+    far.lxc(&["delete", "--force", "moved"])?;
+    rack.finish()
+}
+
+#[test]
+fn a_running_original_is_only_paused_for_its_last_changes() -> Result<()> {
+    let rack = Rack::new("copy-pause", Ours, 2)?;
+    let _daemons = connect(&rack)?;
+    let [near, far] = &rack.hosts[..] else { bail!("two hosts") };
+    fill(near)?;
+    script(near, "head -c 40M /dev/urandom >containers/web/rootfs/large; lxc start web")?;
+
+    // The link is slow until the instance has written a file, in the middle of the transfer.
+    near.sh("tc qdisc add dev eth0 root tbf rate 8mbit burst 256kb latency 20ms")?;
+    let before = far.received_bytes()?;
+    let mut client =
+        near.spawn(&mut near.client(Ours, &["copy", "web", "far:", "--instance-only"])?)?;
+    wait_until("the data arrives", LIMIT, || {
+        far.received_bytes().ok().filter(|bytes| *bytes > before + (1 << 20))
+    })?;
+    ensure!(near.lxc(&["list", "--format", "csv", "--columns", "s"])? == "RUNNING\n");
+    script(near, "echo late >containers/web/rootfs/late; tc qdisc delete dev eth0 root")?;
+
+    ensure!(wait_until("the copy ends", LIMIT, || client.try_wait().transpose())??.success());
+    let state = "cd containers/web/rootfs; md5sum large late";
+    ensure!(script(far, state)? == script(near, state)?);
+    near.lxc(&["delete", "--force", "web"])?;
     rack.finish()
 }
 
@@ -98,7 +158,7 @@ fn a_refresh_between_clusters_sends_only_changes() -> Result<()> {
     run(near, Debian, "copy web far:web --refresh --mode push")?;
     run(near, Debian, "storage volume copy local/data far:local/data --refresh")?;
     let received = far.received_bytes()? - before;
-    ensure!(received < 5 << 20, "{received} bytes for three changed blocks");
+    ensure!(received < 1 << 20, "{received} bytes for three changed blocks");
     let state =
         format!("md5sum {files}; ls containers-snapshots/web custom-snapshots/default_data");
     ensure!(script(near, &state)? == script(far, &state)?);
@@ -193,12 +253,12 @@ fn an_interrupted_move_between_clusters_leaves_only_the_original() -> Result<()>
     let mut daemons = connect(&rack)?;
     let [near, far] = &rack.hosts[..] else { bail!("two hosts") };
     fill(near)?;
-    // The receiver's tar never reads.
+    // A volume without snapshots is a tarball, which the receiver's tar never reads.
     far.sh(r"printf '#!/bin/sh\nexec tail -f /dev/null\n' >/run/tar && chmod +x /run/tar")?;
     far.sh("mount --bind /run/tar $(command -v tar)")?;
     for (mode, is_killed) in [("pull", false), ("relay", false), ("push", true)] {
-        let mut client =
-            near.spawn(&mut near.client(Ours, &["move", "web", "far:", "--mode", mode])?)?;
+        let words = ["move", "web", "far:", "--instance-only", "--mode", mode];
+        let mut client = near.spawn(&mut near.client(Ours, &words)?)?;
         let unfinished =
             || script(far, "ls .new; lxc operation list --format csv | grep RUNNING || true").ok();
         wait_until("the receiver unpacks", LIMIT, || {

@@ -82,7 +82,10 @@ fn both_clients_copy_and_move_volumes_between_drivers() -> Result<()> {
         volume("set fast copy size=20MiB")?;
         let usage = Api::of(near).get("/1.0/storage-pools/fast/volumes/custom/copy/state")?;
         ensure!(usage["usage"]["total"] == 20 << 20, "{usage}");
+        let backups = "/1.0/storage-pools/fast/volumes/custom/copy/backups";
+        near.lxc(&["query", "--wait", "-X", "POST", "-d", r#"{"name": "stored"}"#, backups])?;
         volume("move fast/copy local/moved --target node1 --destination-target node2")?;
+        Api::of(near).get("/1.0/storage-pools/local/volumes/custom/moved/backups/stored")?;
         let phase = format!(
             "{pools} ls local/custom/default_moved; cat local/custom-snapshots/*/new/phase"
         );

@@ -77,15 +77,11 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
         !arguments.refresh || !name.contains('/'),
         "Only instances can be refreshed, not snapshots"
     );
-    ensure!(
-        !is_remote || arguments.disk_volumes.is_none(),
-        "--disk-volumes only works within a cluster; copy the volumes first"
-    );
 
     let new =
         if copy.name.is_empty() { name.split('/').next().unwrap_or(name) } else { &copy.name };
     let disk_volumes_mode = match arguments.disk_volumes.as_deref() {
-        None if arguments.refresh && !is_remote => ask(ctx, &client, name, &target, new).await?,
+        None if arguments.refresh => ask(ctx, (&client, name), (&target, new), is_remote).await?,
         flag => disk_volumes::mode(&target, flag, extensions::COPY_VOLUMES).await?,
     };
     let (original, kind, is_running) = read(&client, name).await?;
@@ -142,10 +138,9 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
 /// Lets the user choose, if an existing copy has other volumes than its original.
 async fn ask(
     ctx: &Context,
-    source: &Client,
-    original: &str,
-    target: &Client,
-    copy: &str,
+    (source, original): (&Client, &str),
+    (target, copy): (&Client, &str),
+    is_remote: bool,
 ) -> anyhow::Result<String> {
     let copy: Instance = match target.get(&target.in_project(&paths::instance(copy), &[])).await {
         Err(error) if is_missing(&error) => return Ok(String::new()),
@@ -158,7 +153,8 @@ async fn ask(
 
     let original: Instance =
         source.get(&source.in_project(&paths::instance(original), &[])).await?;
-    let is_beside = (&original.location, &original.project) == (&copy.location, &copy.project);
+    let is_beside =
+        !is_remote && (&original.location, &original.project) == (&copy.location, &copy.project);
     let stands_for_another = |(disk, _, volume): &&(&str, &str, &str)| {
         let theirs = original.expanded_devices.get(*disk).and_then(disk_source::volume);
         theirs.is_some_and(|theirs| theirs != *volume || !is_beside)
@@ -176,6 +172,9 @@ async fn update(client: &Client, request: InstancesPost, inherited: &Map) -> any
     let mut instance = request.instance;
     keep_pool(&copy.value, &mut instance.devices);
     disk_source::keep_copied(&request.name, &copy.value.devices, &mut instance.devices);
+    if request.source.kind != "copy" {
+        keep_volume_pools(&copy.value, &mut instance.devices);
+    }
 
     for (key, value) in copy.value.config {
         let is_inherited = instance.config.get(&key) == inherited.get(&key);
@@ -202,6 +201,16 @@ fn keep_pool(copy: &Instance, devices: &mut Devices) {
         devices.entry(own).or_default().insert("pool".to_owned(), pool);
     } else if copy.devices.contains_key(name) {
         devices.insert(name.to_owned(), root.clone());
+    }
+}
+
+/// Keeps the pools of the copy's volumes, because another remote can lack those of the original.
+fn keep_volume_pools(copy: &Instance, devices: &mut Devices) {
+    for (name, pool, volume) in device::volumes(&copy.devices) {
+        let same = devices.get_mut(name).filter(|disk| disk_source::volume(disk) == Some(volume));
+        if let Some(disk) = same {
+            disk.insert("pool".to_owned(), pool.to_owned());
+        }
     }
 }
 

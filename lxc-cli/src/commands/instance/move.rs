@@ -133,7 +133,7 @@ async fn to_other_remote(
         options,
         mode,
     };
-    transfer.relocate(&found).await
+    transfer.relocate(&ctx.ui, &found).await
 }
 
 impl Arguments {

@@ -1,17 +1,18 @@
 //! Copies and moves of instances to other remotes.
 
-use anyhow::{Context as _, bail, ensure};
+use anyhow::{Context as _, anyhow, bail, ensure};
 use reqwest::Response;
 use serde::de::IgnoredAny;
 use serde_json::json;
 use shared_api::config::instance::APPLY_TEMPLATE;
-use shared_api::config::{Devices, Effective, device, setting, start_protection};
+use shared_api::config::{Effective, device, setting, start_protection};
 use shared_api::exports::Overrides;
 use shared_api::instances::{
     Instance, InstancePost, InstancePut, InstanceStatePut, InstancesPost, ROOT_ONLY,
 };
 use shared_api::migration::Peer;
 use shared_api::operations::StatusCode;
+use shared_api::volumes::{CUSTOM, ISO, Volume};
 use shared_api::{extensions, paths};
 
 use super::state;
@@ -19,6 +20,7 @@ use crate::client::migration::{Mode, Side, can_migrate, migrate};
 use crate::client::{Client, Tagged, Upload, is_missing};
 use crate::commands::exports::{Backup, Format, Subject};
 use crate::context;
+use crate::ui::Ui;
 
 /// The copy of an instance or snapshot on another remote.
 pub(super) struct Transfer<'a> {
@@ -40,7 +42,7 @@ pub(super) struct Transfer<'a> {
 impl Transfer<'_> {
     /// Creates or refreshes the copy.
     pub(super) async fn copy(&self) -> anyhow::Result<()> {
-        self.require_chosen_volumes().await?;
+        let travelling = self.travelling_volumes().await?;
         if !can_migrate(self.source, self.target).await? {
             return self.export_and_import().await;
         }
@@ -62,7 +64,8 @@ impl Transfer<'_> {
         let sender = Side { client: self.source, path, request: &offer };
         let create = |peer: Option<Peer>| {
             let mut source = self.request.source.clone().sent_by(peer);
-            if device::volumes(&self.request.instance.devices).next().is_some() {
+            let has_volumes = device::volumes(&self.request.instance.devices).next().is_some();
+            if has_volumes && travelling.is_empty() && source.disk_volumes_mode.is_empty() {
                 ROOT_ONLY.clone_into(&mut source.disk_volumes_mode);
             }
             json!(InstancesPost { source, ..self.request.clone() })
@@ -73,7 +76,7 @@ impl Transfer<'_> {
 
     /// Creates the copy, and deletes the original. A running instance stops for that, and starts at its new place. If
     /// anything fails, it continues at the old one.
-    pub(super) async fn relocate(&self, found: &Instance) -> anyhow::Result<()> {
+    pub(super) async fn relocate(&self, ui: &Ui, found: &Instance) -> anyhow::Result<()> {
         let config = Effective::instance(&found.expanded_config);
         ensure!(
             !config.is_on(setting::instance::SECURITY_PROTECTION_DELETE),
@@ -84,6 +87,7 @@ impl Transfer<'_> {
             self.source.get::<Vec<String>>(&backups).await?.is_empty(),
             "Stored backups cannot move to another remote; delete those of the instance first"
         );
+        let travelling = self.travelling_volumes().await?;
         if found.status_code == StatusCode::Stopped {
             self.copy().await?;
         } else {
@@ -93,7 +97,6 @@ impl Transfer<'_> {
             );
             start_protection::check_restart(&found.expanded_config)?;
             self.require_vacant().await?;
-            self.require_chosen_volumes().await?;
             // The API also accepts a negative timeout.
             let key = setting::instance::BOOT_HOST_SHUTDOWN_TIMEOUT;
             let timeout =
@@ -111,14 +114,35 @@ impl Transfer<'_> {
         }
         let path = self.source.in_project(&paths::instance(self.name), &[]);
         let deleted = self.source.run_delete(&path).await;
-        deleted.map(drop).context("The instance was copied, but the original was not deleted")
+        deleted.context("The instance was copied, but the original was not deleted")?;
+
+        for volume in travelling {
+            ui.remark(format_args!(
+                "The volume {volume} was copied; delete its original with \"lxc storage volume delete\""
+            ))?;
+        }
+        Ok(())
     }
 
     async fn copy_and_start(&self) -> anyhow::Result<()> {
         self.copy().await?;
         if let Err(error) = state::put(self.target, &self.request.name, &action("start")).await {
-            self.target.run_delete(&self.path()).await?;
+            self.delete_copy().await?;
             return Err(error.context("The instance does not start at its new place"));
+        }
+        Ok(())
+    }
+
+    /// Deletes a new copy together with the volumes that it has received.
+    async fn delete_copy(&self) -> anyhow::Result<()> {
+        let copy: Instance = self.target.get(&self.path()).await?;
+        self.target.run_delete(&self.path()).await?;
+
+        let open = self.open_disks();
+        for (disk, pool, name) in device::volumes(&copy.devices) {
+            if open.iter().any(|(one, ..)| *one == disk) {
+                self.target.delete(&volume_path(self.target, &copy, pool, name)).await?;
+            }
         }
         Ok(())
     }
@@ -127,7 +151,7 @@ impl Transfer<'_> {
     async fn export_and_import(&self) -> anyhow::Result<()> {
         ensure!(
             !self.name.contains('/'),
-            "Snapshots cannot be copied from or to LXD or an earlier release; copy the snapshot to an instance first"
+            "Snapshots cannot be copied from or to LXD or release 0.5; copy the snapshot to an instance first"
         );
         self.require_vacant().await?;
         let overrides = self.overrides();
@@ -181,25 +205,71 @@ impl Transfer<'_> {
         overrides
     }
 
-    /// Returns an error if the copy would get a volume of the other remote only because of its name.
-    async fn require_chosen_volumes(&self) -> anyhow::Result<()> {
+    /// Returns the disks with their pools and volumes, unless the user has chosen a volume of the other remote for them.
+    fn open_disks(&self) -> Vec<(&str, &str, &str)> {
         let mut open = Vec::from_iter(device::volumes(&self.request.instance.devices));
         open.retain(|(disk, ..)| {
             !self.options.iter().any(|option| option.starts_with(&format!("{disk},source=")))
         });
+        open
+    }
 
-        if self.request.source.refresh && !open.is_empty() {
-            let kept = match self.target.get::<Instance>(&self.path()).await {
-                Err(error) if is_missing(&error) => Devices::new(),
-                copy => copy?.devices,
-            };
-            open.retain(|disk| device::volumes(&kept).all(|own| own != *disk));
+    /// Returns the volumes that a new copy receives, as `POOL/NAME`.
+    ///
+    /// # Errors
+    /// The copy would get a volume of the other remote only because of its name.
+    async fn travelling_volumes(&self) -> anyhow::Result<Vec<String>> {
+        let mut open = self.open_disks();
+        if open.is_empty() {
+            return Ok(Vec::new());
         }
 
-        let Some((disk, pool, volume)) = open.first() else { return Ok(()) };
-        let source = device::get(&self.request.instance.devices[*disk], "source").unwrap_or(volume);
-        bail!(
-            "The volume {pool}/{volume} does not go to another remote with its instance. Copy it with \
+        if self.request.source.refresh {
+            match self.target.get::<Instance>(&self.path()).await {
+                Err(error) if is_missing(&error) => {}
+                copy => {
+                    let kept = copy?.devices;
+                    open.retain(|(disk, ..)| device::volumes(&kept).all(|own| own.0 != *disk));
+                    return open.first().map_or(Ok(Vec::new()), |disk| Err(self.stays(*disk)));
+                }
+            }
+        }
+
+        // The other server cannot tell a chosen volume with the name of the original from one that travels.
+        let has_namesake = device::volumes(&self.request.instance.devices).any(|disk| {
+            !open.contains(&disk) && device::volumes(&self.original.devices).any(|old| old == disk)
+        });
+        if has_namesake
+            || self.name.contains('/')
+            || self.request.source.disk_volumes_mode == ROOT_ONLY
+            || !can_migrate(self.source, self.target).await?
+        {
+            return Err(self.stays(open[0]));
+        }
+
+        let path = self.source.in_project(&paths::instance(self.name), &[]);
+        let original: Instance = self.source.get(&path).await?;
+        let mut travelling = Vec::new();
+        for disk in open {
+            let own = device::volumes(&original.expanded_devices).find(|own| own.0 == disk.0);
+            let (_, pool, name) = own.ok_or_else(|| self.stays(disk))?;
+
+            let volume: Volume =
+                self.source.get(&volume_path(self.source, &original, pool, name)).await?;
+            let users = volume.used_by.iter().filter(|url| url.starts_with(paths::INSTANCES));
+            if volume.content_type == ISO || users.count() > 1 {
+                return Err(self.stays(disk));
+            }
+            travelling.push(format!("{pool}/{name}"));
+        }
+        Ok(travelling)
+    }
+
+    /// Returns the error for a disk whose volume does not travel.
+    fn stays(&self, (disk, pool, volume): (&str, &str, &str)) -> anyhow::Error {
+        let source = device::get(&self.request.instance.devices[disk], "source").unwrap_or(volume);
+        anyhow!(
+            "The volume {pool}/{volume} does not go to the other remote with its instance. Copy it with \
              \"lxc storage volume copy\" and add --device {disk},source={source}, or leave it out with \
              --device {disk},type=none"
         )
@@ -211,7 +281,7 @@ impl Transfer<'_> {
             Err(error) if is_missing(&error) => Ok(()),
             Err(error) => Err(error),
             Ok(_) if self.request.source.refresh => {
-                bail!("Copies cannot be refreshed from or to LXD or an earlier release")
+                bail!("Copies cannot be refreshed from or to LXD or release 0.5")
             }
             Ok(_) => bail!("Instance \"{}\" already exists", self.request.name),
         }
@@ -224,6 +294,12 @@ impl Transfer<'_> {
     fn path(&self) -> String {
         self.target.in_project(&paths::instance(&self.request.name), &[])
     }
+}
+
+/// Returns the path of a volume on the member of an instance.
+fn volume_path(client: &Client, instance: &Instance, pool: &str, name: &str) -> String {
+    let member = Some(instance.location.as_str()).filter(|member| *member != "none");
+    client.in_project(&paths::storage_volume(pool, CUSTOM, name), &context::target(member))
 }
 
 /// Returns the request for a change of an instance's state.

@@ -147,7 +147,7 @@ fn transfers_and_refreshes_keep_everything() {
         for from in &pools {
             let fixture = Fixture::new(&sandbox, from, volume("c1")).await;
             fixture.run("change", &fixture.root());
-            let formats = [Format::Tar, Format::Files, Format::Patches];
+            let formats = [Format::Tar, Format::Files];
             for (to, format) in targets.iter().flat_map(|to| formats.map(|format| (to, format))) {
                 let copy = claim(to, &volume("c2"));
                 let data = fixture.send(&parts(), format, Base::default()).await;
@@ -160,10 +160,8 @@ fn transfers_and_refreshes_keep_everything() {
                         .await
                         .unwrap();
                     let mut incoming = Incoming::new(to, &copy, format).unwrap();
-                    let base = Base::decode(
-                        format,
-                        &incoming.reuse(TemporaryId::new(10)).await.unwrap().encode(format),
-                    );
+                    let base =
+                        Base::decode(&incoming.reuse(TemporaryId::new(10)).await.unwrap().encode());
                     let data = fixture.send(&parts()[..1], format, base.unwrap()).await;
                     assert!(data.len() < 1 << 20, "unchanged files were sent");
                     incoming.receive(&parts()[..1], TemporaryId::new(10), &data[..]).await.unwrap();
@@ -195,7 +193,7 @@ fn a_transfer_names_the_files_whose_attributes_do_not_fit() {
             set("security.NTACL", &"x".repeat(5000), "large");
             set("btrfs.compression", "zstd", "holes");
 
-            for format in [Format::Tar, Format::Files, Format::Patches] {
+            for format in [Format::Tar, Format::Files] {
                 let copy = claim(&to, &volume("c2"));
                 let data = fixture.send(&[None], format, Base::default()).await;
                 let mut incoming = Incoming::new(&to, &copy, format).unwrap();
@@ -229,22 +227,17 @@ fn immutable_files_do_not_prevent_the_deletion_of_their_volume() {
 
 #[test]
 fn rounds_keep_everything() {
-    inside("contents::rounds_keep_everything", |sandbox| check_rounds(sandbox, Format::Files));
+    inside("contents::rounds_keep_everything", check_rounds);
 }
 
-#[test]
-fn legacy_rounds_keep_everything() {
-    inside("contents::legacy_rounds_keep_everything", |sandbox| check_rounds(sandbox, Format::Tar));
-}
-
-async fn check_rounds(sandbox: Sandbox, format: Format) {
+async fn check_rounds(sandbox: Sandbox) {
     let pools = [pool(&sandbox, "dir").await, pool(&sandbox, "btrfs").await];
     let targets = [twin(&pools[0]).await, twin(&pools[1]).await];
 
     for (from, to) in pools.iter().flat_map(|from| targets.iter().map(move |to| (from, to))) {
         let fixture = Fixture::new(&sandbox, from, volume(to.name.as_str())).await;
         let copy = claim(to, &fixture.volume);
-        let mut moving = Move::new(from, to, &copy, format);
+        let mut moving = Move::new(from, to, &copy, Format::Files);
         moving.parts = parts().into();
 
         moving.round().await;
@@ -307,37 +300,16 @@ fn backups_and_images_keep_everything() {
 }
 
 #[test]
-fn earlier_releases_get_the_files_of_subvolumes_or_an_error() {
-    inside(
-        "contents::earlier_releases_get_the_files_of_subvolumes_or_an_error",
-        |sandbox| async move {
-            let pool = pool(&sandbox, "btrfs").await;
-            let fixture = Fixture::new(&sandbox, &pool, volume("c1")).await;
-            // Earlier releases pass all frames to tar.
-            let data = fixture.send(&[None], Format::Tar, Base::default()).await;
-            let mut rest = &data[..];
-            let mut tarball = Vec::new();
-            while let Some((length, after)) = rest.split_first_chunk() {
-                let frame;
-                (frame, rest) = after.split_at(u32::from_be_bytes(*length) as usize);
-                tarball.extend_from_slice(frame);
-            }
-            fs::write(sandbox.scratch().join("old.tar"), tarball).unwrap();
-            let extract = "mkdir old; tar -xpf old.tar -C old --warning=no-timestamp --xattrs --xattrs-include='*' --acls";
-            crate::images::script(&sandbox, extract);
-            fixture.compare(&["describe"], &fixture.root(), &sandbox.scratch().join("old"));
-
-            let outgoing = volumes::prepare(&pool, &fixture.volume, &[None], TemporaryId::new(10))
-                .await
-                .unwrap();
-            let sent = outgoing.send(Format::Changes, Base::default(), Vec::new()).await;
-            let error = sent.unwrap_err().to_string();
-            assert!(
-                error.starts_with("The volume contains the btrfs subvolume \"rootfs/"),
-                "{error}"
-            );
-        },
-    );
+fn streams_of_btrfs_reject_nested_subvolumes() {
+    inside("contents::streams_of_btrfs_reject_nested_subvolumes", |sandbox| async move {
+        let pool = pool(&sandbox, "btrfs").await;
+        let fixture = Fixture::new(&sandbox, &pool, volume("c1")).await;
+        let outgoing =
+            volumes::prepare(&pool, &fixture.volume, &[None], TemporaryId::new(10)).await.unwrap();
+        let sent = outgoing.send(Format::Changes, Base::default(), Vec::new()).await;
+        let error = sent.unwrap_err().to_string();
+        assert!(error.starts_with("The volume contains the btrfs subvolume \"rootfs/"), "{error}");
+    });
 }
 
 #[test]
@@ -360,7 +332,7 @@ fn access_control_lists_keep_their_ids_between_hosts() {
     });
 }
 
-/// Earlier releases took snapshots without the subvolumes, which left directories that cannot contain anything.
+/// Stored snapshots can lack their subvolumes, which have left directories that cannot contain anything.
 #[test]
 fn snapshots_without_their_subvolumes_remain_usable() {
     inside("contents::snapshots_without_their_subvolumes_remain_usable", |sandbox| async move {
@@ -376,7 +348,7 @@ fn snapshots_without_their_subvolumes_remain_usable() {
         assert!(is_empty(&root.join("rootfs/locked")));
         let parts = [Some("old".to_owned()), None];
         assert_eq!(volumes::find_subvolume(&pool, name, &parts).await.unwrap(), None);
-        for format in [Format::Changes, Format::Files, Format::Patches] {
+        for format in [Format::Changes, Format::Files] {
             let copy = claim(&to, name);
             let data = fixture.send(&parts, format, Base::default()).await;
             let mut incoming = Incoming::new(&to, &copy, format).unwrap();

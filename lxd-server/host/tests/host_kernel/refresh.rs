@@ -23,21 +23,21 @@ struct Pair {
     to: Pool,
     original: PathBuf,
     copy: PathBuf,
-    format: Format,
     /// Whether the receiver checks the stream as that of another cluster.
     is_foreign: bool,
 }
 
 impl Pair {
-    async fn new(from: Pool, to: Pool, format: Format) -> Self {
+    async fn new(from: Pool, to: Pool, is_foreign: bool) -> Self {
         let create = async |pool| {
             let claim = claim(pool, &volume("c1"));
             volumes::create_volume(pool, &claim, Origin::Empty, ID).await.unwrap()
         };
         let original = create(&from).await;
         let copy = create(&to).await;
-        let pair = Self { from, to, original, copy, format, is_foreign: false };
-        pair.change("head -c 4M /dev/urandom >a; head -c 16M /dev/urandom >b");
+        let pair = Self { from, to, original, copy, is_foreign };
+        // The checks of another cluster's data give the volume of an instance this mode.
+        pair.change("chmod 100 .; head -c 4M /dev/urandom >a; head -c 16M /dev/urandom >b");
         pair.refresh(&[]).await;
         pair
     }
@@ -54,7 +54,7 @@ impl Pair {
         meanwhile: impl FnOnce(&mut Vec<u8>),
     ) -> Result<Vec<String>, String> {
         let Self { from, to, .. } = self;
-        let format = self.format;
+        let format = Format::Files;
         // The checksums of a file are only kept once the clock of the file system has advanced.
         run("sleep", &["0.05"]);
         let parts = snapshots.iter().map(|name| Some((*name).to_owned())).chain([None]);
@@ -63,12 +63,12 @@ impl Pair {
         let mut data = Vec::new();
         let names = Vec::from_iter(parts.iter().map(|_| temporary(SnapshotId::random())));
         let claim = Claim::snapshots(to, &name, &names).unwrap();
-        let incoming = Incoming::foreign(to, &claim, format, Limits::default());
+        let incoming = Incoming::foreign(to, &claim, Limits::default());
         let mut incoming = match self.is_foreign {
             true => incoming.await.unwrap(),
             false => Incoming::new(to, &claim, format).unwrap(),
         };
-        let base = Base::decode(format, &incoming.reuse(ID).await.unwrap().encode(format)).unwrap();
+        let base = Base::decode(&incoming.reuse(ID).await.unwrap().encode()).unwrap();
         let outgoing = volumes::prepare(from, &name, &parts, ID).await.unwrap();
         outgoing.send(format, base, &mut data).await.unwrap();
         meanwhile(&mut data);
@@ -123,13 +123,11 @@ pub(crate) async fn dir_pool(sandbox: &Sandbox, file_system: &str) -> Pool {
     pool
 }
 
-async fn later_refreshes_only_read_changed_files(sandbox: Sandbox, format: Format) {
+async fn later_refreshes_only_read_changed_files(sandbox: Sandbox, is_foreign: bool) {
     let to = pool(&sandbox, "btrfs").await;
     for from in [dir_pool(&sandbox, "ext4").await, twin(&to).await] {
-        let pair = Pair::new(from, to.clone(), format).await;
-        // The sender of patches keeps no checksums if the copy is empty.
-        let readers = if format == Format::Patches { 2 } else { 1 };
-        assert_eq!(pair.refresh(&[]).await, readers * 5, "each side reads everything once");
+        let pair = Pair::new(from, to.clone(), is_foreign).await;
+        assert_eq!(pair.refresh(&[]).await, 5, "the receiver reads everything once");
         assert_eq!(pair.refresh(&[]).await, 0);
         pair.change(HIDDEN_CHANGE);
         assert_eq!(pair.refresh(&[]).await, 1, "the sender reads the changed file");
@@ -160,9 +158,10 @@ async fn later_refreshes_only_read_changed_files(sandbox: Sandbox, format: Forma
     }
 }
 
-async fn refreshes_of_directories_only_read_changed_files(sandbox: Sandbox, format: Format) {
+async fn refreshes_of_directories_only_read_changed_files(sandbox: Sandbox, is_foreign: bool) {
     let pair =
-        Pair::new(pool(&sandbox, "btrfs").await, dir_pool(&sandbox, "ext4").await, format).await;
+        Pair::new(pool(&sandbox, "btrfs").await, dir_pool(&sandbox, "ext4").await, is_foreign)
+            .await;
     pair.change("mkdir d; ln a d/link");
     pair.refresh(&[]).await;
     pair.refresh(&[]).await;
@@ -189,19 +188,18 @@ async fn refreshes_of_directories_only_read_changed_files(sandbox: Sandbox, form
     assert!(is_empty(&pair.to.path().join(".new")));
 }
 
-async fn failed_refreshes_leave_directories_unchanged(sandbox: Sandbox, format: Format) {
-    let mut pair =
-        Pair::new(pool(&sandbox, "btrfs").await, dir_pool(&sandbox, "ext4").await, format).await;
+async fn failed_refreshes_leave_directories_unchanged(sandbox: Sandbox, is_foreign: bool) {
+    let pair =
+        Pair::new(pool(&sandbox, "btrfs").await, dir_pool(&sandbox, "ext4").await, is_foreign)
+            .await;
     pair.change("mkdir rootfs; ln a rootfs/link; echo old >c");
     pair.refresh(&[]).await;
     pair.change(&format!("{HIDDEN_CHANGE}; touch b; chmod 640 b; echo new >c"));
     let before = contents(&pair.copy);
-    for is_foreign in [format == Format::Patches, false] {
-        pair.is_foreign = is_foreign;
-        let failed = pair.receive(&[], |data| data.truncate(data.len() - 1)).await;
-        assert_eq!(failed.unwrap_err(), "The data did not arrive completely");
-        assert_eq!(contents(&pair.copy), before);
-    }
+    let failed = pair.receive(&[], |data| data.truncate(data.len() - 1)).await;
+    assert_eq!(failed.unwrap_err(), "The data did not arrive completely");
+    assert_eq!(contents(&pair.copy), before);
+
     for change in ["echo >>b", "chmod 600 b", "chown 3 b"] {
         let failed = pair.receive(&[], |_| drop(sh(&pair.copy, change, &pair.copy))).await;
         assert!(failed.unwrap_err().contains("/b"), "{change}");
@@ -210,9 +208,10 @@ async fn failed_refreshes_leave_directories_unchanged(sandbox: Sandbox, format: 
     assert!(is_empty(&pair.to.path().join(".new")));
 }
 
-async fn refreshes_of_directories_are_completed_after_a_crash(sandbox: Sandbox, format: Format) {
+async fn refreshes_of_directories_are_completed_after_a_crash(sandbox: Sandbox, is_foreign: bool) {
     let pair =
-        Pair::new(pool(&sandbox, "btrfs").await, dir_pool(&sandbox, "ext4").await, format).await;
+        Pair::new(pool(&sandbox, "btrfs").await, dir_pool(&sandbox, "ext4").await, is_foreign)
+            .await;
     pair.change("setfattr --name=user.a --value=b a");
     pair.refresh(&[]).await;
     pair.change(HIDDEN_CHANGE);
@@ -225,11 +224,11 @@ async fn refreshes_of_directories_are_completed_after_a_crash(sandbox: Sandbox, 
     assert_eq!(contents(&pair.copy), contents(&pair.original));
 }
 
-async fn refreshes_notice_writes_to_mapped_files(sandbox: Sandbox, format: Format) {
+async fn refreshes_notice_writes_to_mapped_files(sandbox: Sandbox, is_foreign: bool) {
     let to = pool(&sandbox, "btrfs").await;
     let [ext4, tmpfs] = [dir_pool(&sandbox, "ext4").await, dir_pool(&sandbox, "tmpfs").await];
     for from in [ext4, tmpfs, twin(&to).await] {
-        let pair = Pair::new(from, to.clone(), format).await;
+        let pair = Pair::new(from, to.clone(), is_foreign).await;
         let mut mapper = Mapper::start(&pair.original.join("a"));
         for round in 0..3 {
             mapper.write(round);
@@ -240,28 +239,28 @@ async fn refreshes_notice_writes_to_mapped_files(sandbox: Sandbox, format: Forma
     }
 }
 
-/// Runs each function as a test of the present format, and of the legacy one.
-macro_rules! in_both_formats {
+/// Runs each function as a test with a sender in the cluster, and with one outside of it.
+macro_rules! with_both_senders {
     ($($test:ident),+) => {$(
         mod $test {
             use super::*;
 
             #[test]
-            fn files() {
-                let name = concat!("refresh::", stringify!($test), "::files");
-                inside(name, |sandbox| $test(sandbox, Format::Files));
+            fn member() {
+                let name = concat!("refresh::", stringify!($test), "::member");
+                inside(name, |sandbox| $test(sandbox, false));
             }
 
             #[test]
-            fn patches() {
-                let name = concat!("refresh::", stringify!($test), "::patches");
-                inside(name, |sandbox| $test(sandbox, Format::Patches));
+            fn foreign() {
+                let name = concat!("refresh::", stringify!($test), "::foreign");
+                inside(name, |sandbox| $test(sandbox, true));
             }
         }
     )+};
 }
 
-in_both_formats!(
+with_both_senders!(
     later_refreshes_only_read_changed_files,
     refreshes_of_directories_only_read_changed_files,
     failed_refreshes_leave_directories_unchanged,

@@ -16,7 +16,7 @@ use crate::sandbox::{Sandbox, inside};
 use crate::transfer::{ROUNDS, contents, sh, twin};
 use crate::volumes::{claim, is_empty, pool, volume};
 
-const ALL_FORMATS: [Format; 3] = [Format::Files, Format::Tar, Format::Changes];
+const ALL_FORMATS: [Format; 2] = [Format::Files, Format::Changes];
 /// Creates a large file, and waits until its version is reliable.
 const CREATE_DISK: &str = "head -c 16M /dev/urandom >disk; sleep 0.05";
 const CHANGE_DISK: &str = "head -c 1M /dev/urandom | dd of=disk bs=1M seek=5 conv=notrunc";
@@ -242,11 +242,9 @@ fn missing_round_fails_the_move() {
             moving.send(round).await;
 
             let error = moving.last_round().await.unwrap_err().to_string();
-            let is_legacy = moving.format == Format::Tar;
-            let expected = if is_legacy { "lost\" was moved" } else { "did not arrive" };
-            assert!(error.contains(expected), "{error}");
+            assert!(error.contains("did not arrive"), "{error}");
         };
-        for_each(&sandbox, &[Format::Files, Format::Tar], test).await;
+        for_each(&sandbox, &[Format::Files], test).await;
     });
 }
 
@@ -262,7 +260,7 @@ fn tree_that_is_too_large_to_compare_still_moves() {
                 moving.assert_same();
             }
         };
-        for_each(&sandbox, &[Format::Files, Format::Tar], test).await;
+        for_each(&sandbox, &[Format::Files], test).await;
     });
 }
 
@@ -288,7 +286,7 @@ fn write_during_the_last_round_fails_the_move() {
                 tokio::join!(moving.sent.send(Round::Last, moving.format, to), disturb);
             assert_eq!(sent.is_ok(), is_copy, "{sent:?}");
         };
-        for_each(&sandbox, &[Format::Files, Format::Tar], test).await;
+        for_each(&sandbox, &[Format::Files], test).await;
     });
 }
 

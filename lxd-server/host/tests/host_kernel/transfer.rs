@@ -10,6 +10,7 @@ use tokio::io::AsyncReadExt;
 use volumes::{Base, Claim, Format, Incoming, Origin, Quota};
 
 use crate::images::{describe, unified};
+use crate::refresh::dir_pool;
 use crate::sandbox::{Sandbox, inside, run};
 use crate::volumes::{IMAGE, claim, is_empty, pool, take_snapshot, volume};
 
@@ -113,20 +114,12 @@ const PATCHES: [&str; 8] = [
 
 #[test]
 fn a_refresh_sends_exactly_the_changed_blocks() {
-    inside("transfer::a_refresh_sends_exactly_the_changed_blocks", |sandbox| {
-        check_refreshes(sandbox, Format::Files, [8, 0, 0, 0, 0, 0, 4, 0])
-    });
+    inside("transfer::a_refresh_sends_exactly_the_changed_blocks", check_refreshes);
 }
 
-#[test]
-fn a_legacy_refresh_sends_exactly_the_changed_blocks() {
-    inside("transfer::a_legacy_refresh_sends_exactly_the_changed_blocks", |sandbox| {
-        check_refreshes(sandbox, Format::Patches, [8, 1, 0, 0, 0, 0, 4, 4])
-    });
-}
-
-/// Checks the whole MiB that a format sends for each of the [`PATCHES`].
-async fn check_refreshes(sandbox: Sandbox, format: Format, expected: [usize; 8]) {
+/// Checks the whole MiB that are sent for each of the [`PATCHES`].
+async fn check_refreshes(sandbox: Sandbox) {
+    let expected = [8, 0, 0, 0, 0, 0, 4, 0];
     let name = volume("c1");
     let outside = sandbox.scratch().join("outside");
     fs::create_dir(&outside).unwrap();
@@ -151,11 +144,7 @@ async fn check_refreshes(sandbox: Sandbox, format: Format, expected: [usize; 8])
             sh(&copy, "echo own >same; touch own; rm -rf two; ln -s \"$1\" two", &outside);
             let part = parts.len().to_string();
             take_snapshot(from, &name, &part).await;
-            assert_eq!(
-                refresh(from, to, format, &[Some(part.clone())]).await >> 20,
-                blocks,
-                "{changes}"
-            );
+            assert_eq!(refresh(from, to, &[Some(part.clone())]).await >> 20, blocks, "{changes}");
             volumes::restore_snapshot(to, &name, &part, None, TemporaryId::new(3)).await.unwrap();
             assert_eq!(contents(&copy), contents(&original), "{changes}");
             volumes::delete_snapshots(to, &name, TemporaryId::new(4)).await.unwrap();
@@ -164,7 +153,7 @@ async fn check_refreshes(sandbox: Sandbox, format: Format, expected: [usize; 8])
         }
         // In one stream, each snapshot is the base of the next one.
         sh(&copy, "rm -r a", &outside);
-        assert_eq!(refresh(from, to, format, &parts).await >> 20, total);
+        assert_eq!(refresh(from, to, &parts).await >> 20, total);
         for part in parts.iter().flatten() {
             assert_eq!(contents(&snapshot(to, part)), contents(&snapshot(from, part)), "{part}");
         }
@@ -177,20 +166,49 @@ async fn check_refreshes(sandbox: Sandbox, format: Format, expected: [usize; 8])
 }
 
 /// Adds snapshots of `c1` to its copy, and returns the length of the stream.
-async fn refresh(from: &Pool, to: &Pool, format: Format, parts: &[Option<String>]) -> usize {
+async fn refresh(from: &Pool, to: &Pool, parts: &[Option<String>]) -> usize {
+    let format = Format::Files;
     let name = volume("c1");
     let mut data = Vec::new();
     let claim = Claim::snapshots(to, &name, parts.iter().flatten()).unwrap();
     let mut incoming = Incoming::new(to, &claim, format).unwrap();
-    let base =
-        Base::decode(format, &incoming.reuse(TemporaryId::new(10)).await.unwrap().encode(format))
-            .unwrap();
+    let base = Base::decode(&incoming.reuse(TemporaryId::new(10)).await.unwrap().encode()).unwrap();
     let outgoing = volumes::prepare(from, &name, parts, TemporaryId::new(10)).await.unwrap();
     outgoing.send(format, base, &mut data).await.unwrap();
     incoming.receive(parts, TemporaryId::new(10), &data[..]).await.unwrap();
     outgoing.delete().await.unwrap();
     incoming.delete().await.unwrap();
     data.len()
+}
+
+#[test]
+fn a_volume_in_use_is_sent_ahead_of_its_last_changes() {
+    inside("transfer::a_volume_in_use_is_sent_ahead_of_its_last_changes", |sandbox| async move {
+        let id = TemporaryId::new(10);
+        let name = volume("c1");
+        let from = dir_pool(&sandbox, "ext4").await;
+        let to = pool(&sandbox, "dir").await;
+        let root = volumes::create_volume(&from, &claim(&from, &name), Origin::Empty, id).await;
+        let root = root.unwrap();
+        sh(&root, "head -c 8M /dev/urandom >large; echo >gone", &root);
+
+        let stream = sandbox.scratch().join("stream");
+        let file = tokio::fs::File::create(&stream).await.unwrap();
+        let outgoing = volumes::prepare(&from, &name, &[None], id).await.unwrap();
+        let mut sending = outgoing.begin(Format::Files, Base::default(), file).await.unwrap();
+        sending.send_ahead().await.unwrap();
+        let ahead = fs::metadata(&stream).unwrap().len();
+
+        sh(&root, "echo x | dd of=large bs=1M seek=2 conv=notrunc; rm gone; echo >new", &root);
+        sending.finish().await.unwrap();
+        let data = fs::read(&stream).unwrap();
+        assert!(ahead > 8 << 20 && data.len() as u64 - ahead < 100 << 10, "{ahead}");
+
+        let copy = claim(&to, &name);
+        let mut incoming = Incoming::new(&to, &copy, Format::Files).unwrap();
+        incoming.receive(&[None], id, &data[..]).await.unwrap();
+        assert_eq!(contents(&name.path(&to.path())), contents(&root));
+    });
 }
 
 /// Runs a line in a directory, with `argument` as `$1`.

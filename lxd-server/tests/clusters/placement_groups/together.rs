@@ -194,7 +194,7 @@ fn a_group_moves_as_one_with_or_without_replicas() -> Outcome {
     snapshot(&one, "first")?;
     one.export("/1.0/instances/worker", "stored")?;
     write(&one, "last");
-    rejected(one.on("node2").relocate("web", json!({"pool": "other"})), "in a separate step");
+    rejected(one.on("node2").relocate("web", json!({"name": "new"})), "in a separate step");
 
     one.on("node2").relocate("web", json!({}))?;
     assert_eq!(one.places(), "db Running node2, web Running node2, worker Stopped node2");
@@ -208,6 +208,27 @@ fn a_group_moves_as_one_with_or_without_replicas() -> Outcome {
 
     one.on("node1").post(LOCAL, json!({"name": "data"}))?;
     rejected(one.on("node1").relocate("db", json!({})), "has a storage volume with the name");
+    Ok(())
+}
+
+#[test]
+fn a_group_moves_to_another_pool_and_only_stops_for_its_last_changes() -> Outcome {
+    let [one, two] = cluster()?;
+    launch(&one, json!({}))?;
+    // The stopped instance carries the volume that `worker` still uses.
+    one.act("web", "stop")?;
+    write(&one, "last");
+    one.containers.take_calls();
+
+    one.on("node2").relocate("db", json!({"pool": "other"}))?;
+    assert_eq!(one.places(), "db Running node2, web Stopped node2, worker Running node2");
+    assert_eq!(one.containers.take_calls(), ["halt worker", "halt db"]);
+    for name in NAMES {
+        assert_eq!(two.read(&format!("other/containers/{name}/rootfs")), "last");
+        assert!(two.path(&format!("other/containers/{name}/rootfs/halted")).exists());
+    }
+    assert_eq!(two.read(FILES), "last");
+    wait_until_eq(|| one.stored(), "");
     Ok(())
 }
 

@@ -1,8 +1,8 @@
 //! Data from outside of the cluster: uploaded and off-site backups, and volumes that other clusters send.
 
 use super::download::Download;
-use super::link::Link;
-use super::{exports, migration, stored};
+use super::migration::OfferedVolume;
+use super::{exports, stored};
 use base::id::TemporaryId;
 use base::limits;
 use futures::StreamExt;
@@ -35,7 +35,7 @@ pub(crate) enum Foreign {
     Upload(Arc<Upload>),
     Download(Box<Download>),
     /// A server whose offer has been read.
-    Server(Link),
+    Server(OfferedVolume),
 }
 
 /// A backup that is unpacked while it arrives.
@@ -59,6 +59,19 @@ impl Foreign {
         matches!(self, Self::Download(_))
     }
 
+    /// Returns the source of the volume at this position among those that are attached to an instance. It is restored
+    /// after the instance and the volumes for which this was called before.
+    pub(crate) async fn attached(&self, number: usize) -> Result<Self> {
+        match self {
+            Self::Upload(upload) => {
+                upload.wanted.lock().await.push_back(number);
+                Ok(Self::Upload(Arc::clone(upload)))
+            }
+            Self::Server(offered) => Ok(Self::Server(offered.attached(number))),
+            Self::Download(_) => Err(Error::internal("The download only contains one volume")),
+        }
+    }
+
     /// Creates the claimed volume and its snapshots.
     pub(crate) async fn restore(
         &self,
@@ -76,12 +89,12 @@ impl Foreign {
                 Box::pin(upload.advance(rest)).await
             }
             Self::Download(files) => files.fetch(pool, claim, None, quota, id).await,
-            Self::Server(link) => {
+            Self::Server(offered) => {
                 let names = Vec::from_iter(parts.iter().map(|part| part.snapshot.clone()));
                 let snapshots = Vec::from_iter(names.iter().flatten().cloned());
                 let block_bytes = parts.last().and_then(|part| part.block_bytes);
                 let sizes = Limits { quota, block_bytes };
-                Box::pin(migration::receive(link, pool, claim, snapshots, &names, sizes)).await
+                Box::pin(offered.receive(pool, claim, snapshots, &names, sizes)).await
             }
         }
     }
@@ -128,11 +141,6 @@ impl Upload {
         };
         let source = Mutex::new(Some(source));
         Ok((Self { index, proxmox, source, wanted: Mutex::default(), _stored: stored }, Rest(end)))
-    }
-
-    /// Announces that an attached volume is restored after the instance and the volumes that were announced before.
-    pub(crate) async fn want(&self, number: usize) {
-        self.wanted.lock().await.push_back(number);
     }
 
     /// Skips to the next wanted volume, or else to the end.

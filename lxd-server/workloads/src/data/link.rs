@@ -26,7 +26,7 @@ use tokio_util::io::InspectReader;
 use tokio_util::sync::CancellationToken;
 
 /// The version of everything in the WebSocket. Both sides must have the same one.
-const VERSION: u32 = 1;
+const VERSION: u32 = 2;
 /// Bytes that a side may send before the other one has read them.
 const WINDOW_BYTES: usize = 8 << 20;
 /// Characters of the other side's error that are reported.

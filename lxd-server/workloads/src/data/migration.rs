@@ -1,11 +1,11 @@
 //! The protocol of copies between clusters, for instances and custom volumes. Neither side trusts the other.
 //!
-//! The sender describes a locked volume in an `Offer`. The receiver answers with a `Request` and the checksums of its
-//! files, and gets each snapshot and the volume as the changes since the one before. The sender only succeeds when the
-//! receiver has confirmed that the copy is durable, because clients delete the original of a move afterwards.
+//! The receiver states its `Wish`, and the sender describes a locked volume in an `Offer`. The receiver then requests that
+//! volume and the attached ones with the checksums of its files, and gets the same stream as a member would. The sender
+//! only succeeds when the receiver has confirmed that the copy is durable, because a move deletes the original afterwards.
 
 use super::link::{self, Link, malformed};
-use super::transfer::{LocalVolume, parts, read_volumes};
+use super::transfer::{LocalVolume, Receiver, Stream, parts};
 use base::id::{TemporaryId, VolumeId};
 use base::limits;
 use futures::future::BoxFuture;
@@ -31,6 +31,13 @@ use std::collections::HashSet;
 /// The key with the project in the metadata of a waiting operation.
 pub(crate) const PROJECT: &str = "project";
 
+/// The first message of the receiver.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Wish {
+    /// Whether the offer of an instance includes the volumes that only it uses.
+    pub has_volumes: bool,
+}
+
 /// The instance or volume that the sender offers.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Offer {
@@ -42,17 +49,23 @@ pub(crate) struct Offer {
     pub has_snapshots: bool,
 }
 
-/// The data that the receiver needs.
-#[derive(Debug, Serialize, Deserialize)]
-struct Request {
-    snapshots: Vec<String>,
-    /// Whether the data is sent as changes. A single new volume is a plain tarball, which saves reading it twice.
-    has_patches: bool,
+/// A volume of an offer that the receiver has read.
+#[derive(Clone)]
+pub(crate) struct OfferedVolume {
+    link: Link,
+    /// Its position among the attached volumes, or `None` for the offered instance or volume itself.
+    attached: Option<usize>,
 }
 
-/// The receiver's confirmation.
+/// The receiver's answers to an offer.
 #[derive(Debug, Serialize, Deserialize)]
-struct Stored {}
+#[serde(rename_all = "kebab-case")]
+enum Request {
+    /// It needs these snapshots of a volume, and then its contents. The checksums of its files follow.
+    Data { attached: Option<usize>, snapshots: Vec<String> },
+    /// The copy is durable.
+    Stored,
+}
 
 /// Starts one side of a copy. It connects to `peer`, or else waits for a connection. Only the returned operation contains
 /// the secret for that, because others can read operations and their events.
@@ -100,49 +113,45 @@ pub(crate) fn spawn(
     Ok(Operation { metadata, ..spawned })
 }
 
+impl Wish {
+    pub(crate) async fn receive(link: &Link) -> Result<Self> {
+        link.receive().await
+    }
+}
+
 impl Offer {
-    /// Sends a volume that the caller has locked, and waits until the receiver has stored it. `contents` is the snapshot
-    /// that takes the place of the volume.
+    /// Sends volumes that the caller has locked, and waits until the receiver has stored them. `attached` has the ids of
+    /// those that the index lists as such. `contents` is the snapshot that takes the place of each volume.
     pub(crate) async fn send(
         &self,
         ctx: &Context,
         link: &Link,
+        attached: &[VolumeId],
         contents: Option<String>,
     ) -> Result<()> {
         link.send(self).await?;
-        let request = link.receive::<Request>().await?;
-        let offered = &self.index.snapshots;
-        let base =
-            Base::decode(Format::Patches, &link.receive_bytes(limits::CHECKSUMS_BYTES_MAX).await?);
-        let is_offered = request.snapshots.len() <= offered.len()
-            && request.snapshots.iter().all(|name| offered.contains(name));
-        let base = base.filter(|_| is_offered).ok_or_else(malformed)?;
-        let parts = parts(&request.snapshots, contents);
-        let (source, pool) = LocalVolume::find(ctx, self.id, &parts).await?;
-        let (from, to) = tokio::io::duplex(4 * CHUNK_BYTES);
-        let from: Data = match pool::bandwidth(&pool.config) {
-            Some(rate) => bandwidth::limit(Box::new(from), rate),
-            None => Box::new(from),
-        };
 
-        let format = request.format();
-        let id = TemporaryId::random();
-        let sent = read_volumes(ctx, &source, &pool, &parts, id, async move |volumes| {
-            let send = async { tokio::join!(volumes.send(format, base, to), link.send_all(from)) };
-            let (read, sent) = link.unless_closed(Box::pin(send)).await?;
-            sent.and(read.map_err(|error| host_error(&error)))
-        });
-        Box::pin(sent).await?;
-        link.receive::<Stored>().await.map(drop)
+        while let Request::Data { attached: position, snapshots } = link.receive().await? {
+            let (id, Index { snapshots: offered, .. }) = match position {
+                None => (&self.id, &self.index),
+                Some(at) => {
+                    attached.get(at).zip(self.index.attached.get(at)).ok_or_else(malformed)?
+                }
+            };
+            if snapshots.len() > offered.len() || !snapshots.iter().all(|one| offered.contains(one))
+            {
+                return Err(malformed());
+            }
+
+            Box::pin(send_volume(ctx, link, *id, &parts(&snapshots, contents.clone()))).await?;
+        }
+        Ok(())
     }
 
-    /// Returns the offer of the sender, which must be of this kind of backup.
-    pub(crate) async fn receive(link: &Link, kind: &str) -> Result<Self> {
-        Self::receive_one_of(link, &[kind]).await
-    }
+    /// Returns the offer of the sender, which must be one of these kinds of backups.
+    pub(crate) async fn receive(link: &Link, kinds: &[&str], wish: Wish) -> Result<Self> {
+        link.send(&wish).await?;
 
-    /// Like [`Self::receive`], for a receiver that accepts several kinds.
-    pub(crate) async fn receive_one_of(link: &Link, kinds: &[&str]) -> Result<Self> {
         let offer: Self = link.receive().await?;
         if !kinds.contains(&offer.index.kind.as_str()) {
             let kind = kinds.join("\" or \"");
@@ -151,60 +160,111 @@ impl Offer {
         }
 
         export::check_index(&offer.index).map_err(|error| host_error(&error))?;
-        let mut names = HashSet::new();
-        let is_unique = offer.index.config.iter().all(|config| match config.container {
-            Some(_) if offer.index.kind != export::CUSTOM => {
-                config.snapshots.iter().all(|one| names.insert(one.name.clone()))
-            }
-            _ => config.volume_snapshots.iter().all(|one| names.insert(one.name.clone())),
-        });
-        if is_unique { Ok(offer) } else { Err(malformed()) }
+        let is_wanted = wish.has_volumes || offer.index.attached.is_empty();
+        if is_wanted && has_unique_snapshots(&offer.index) { Ok(offer) } else { Err(malformed()) }
+    }
+
+    /// Leaves out the snapshots of all volumes.
+    pub(crate) fn omit_snapshots(&mut self) {
+        self.has_snapshots = false;
+        self.retain_snapshots(|_| false);
+    }
+
+    /// Only keeps the snapshots with some names, in all volumes.
+    pub(crate) fn retain_snapshots(&mut self, keep: impl Fn(&String) -> bool) {
+        self.index.snapshots.retain(&keep);
+        self.index.attached.iter_mut().for_each(|volume| volume.snapshots.retain(&keep));
     }
 }
 
-impl Request {
-    fn format(&self) -> Format {
-        if self.has_patches { Format::Patches } else { Format::Tar }
+impl OfferedVolume {
+    /// Returns the instance or volume that is offered on a link.
+    pub(crate) fn of(link: &Link) -> Self {
+        Self { link: link.clone(), attached: None }
     }
-}
 
-/// Receives offered snapshots and then the volume under `names`, in which `None` is a new volume. An existing volume only
-/// receives snapshots, without the data that it already has.
-pub(super) async fn receive(
-    link: &Link,
-    pool: &Pool,
-    claim: &Claim,
-    snapshots: Vec<String>,
-    names: &[Option<String>],
-    sizes: Limits,
-) -> Result<()> {
-    let host = |error: storage::Error| host_error(&error);
-    let id = TemporaryId::random();
-    let exists = !names.contains(&None);
-    let request = Request { has_patches: exists || !snapshots.is_empty(), snapshots };
-    let mut incoming =
-        Incoming::foreign(pool, claim, request.format(), sizes).await.map_err(host)?;
-    let received = async {
-        let mut base = Base::default().encode(Format::Patches);
-        if exists {
-            let present = incoming.reuse(id).await.map_err(host)?.encode(Format::Patches);
-            if present.len() as u64 <= limits::CHECKSUMS_BYTES_MAX {
-                base = present;
-            }
-        }
-        link.send(&request).await?;
-        link.send_bytes(&base).await?;
-        let mut data = link.data().await;
-        incoming.receive(names, id, &mut *data).await.map_err(host)
-    };
+    /// Returns the attached volume at this position of the same offer.
+    pub(crate) fn attached(&self, position: usize) -> Self {
+        Self { link: self.link.clone(), attached: Some(position) }
+    }
 
-    let received = Box::pin(received).await;
-    received.and(incoming.delete().await.map_err(host))
+    /// Receives snapshots and then the volume under `names`, in which `None` is a new volume. An existing volume only
+    /// receives snapshots, without the data that it already has.
+    pub(super) async fn receive(
+        &self,
+        pool: &Pool,
+        claim: &Claim,
+        snapshots: Vec<String>,
+        names: &[Option<String>],
+        sizes: Limits,
+    ) -> Result<()> {
+        let host = |error: storage::Error| host_error(&error);
+        let Self { link, attached } = self;
+        let id = TemporaryId::random();
+
+        let mut incoming = Incoming::foreign(pool, claim, sizes).await.map_err(host)?;
+        let received = async {
+            let base = match names.contains(&None) {
+                true => Base::default(),
+                false => incoming.reuse(id).await.map_err(host)?,
+            };
+            link.send(&Request::Data { attached: *attached, snapshots }).await?;
+            link.send_bytes(&base.encode()).await?;
+            drop(base);
+
+            let mut data = link.data().await;
+            incoming.receive(names, id, &mut *data).await.map_err(host)
+        };
+
+        let received = Box::pin(received).await;
+        received.and(incoming.delete().await.map_err(host))
+    }
 }
 
 /// Reports to the sender that the copy is complete and durable. The copy stays even if the report is lost.
 pub(crate) async fn confirm(link: &Link) {
-    let _ = link.send(&Stored {}).await;
+    let _ = link.send(&Request::Stored).await;
     // The sender closes the connection when it has read the report.
     link.finish().await;
+}
+
+/// Reads the checksums of the receiver, and sends it these parts of a volume.
+async fn send_volume(
+    ctx: &Context,
+    link: &Link,
+    id: VolumeId,
+    parts: &[Option<String>],
+) -> Result<()> {
+    let base = Base::decode(&link.receive_bytes(limits::CHECKSUMS_BYTES_MAX).await?);
+    let stream = Stream {
+        id: TemporaryId::random(),
+        parts,
+        format: Format::Files,
+        base: base.ok_or_else(malformed)?,
+        accepts_passes: true,
+        receiver: Receiver::Server(link),
+    };
+
+    let (source, pool) = LocalVolume::find(ctx, id, parts).await?;
+    let (from, to) = tokio::io::duplex(4 * CHUNK_BYTES);
+    let from: Data = match pool::bandwidth(&pool.config) {
+        Some(rate) => bandwidth::limit(Box::new(from), rate),
+        None => Box::new(from),
+    };
+
+    let read = Box::pin(stream.send(ctx, &source, &pool, to));
+    let (read, sent) = tokio::join!(read, link.unless_closed(link.send_all(from)));
+    sent?.and(read)
+}
+
+/// Returns whether no volume of an offer has two snapshots with one name.
+fn has_unique_snapshots(index: &Index) -> bool {
+    let mut names = HashSet::new();
+    let is_unique = index.config.iter().all(|config| match config.container {
+        Some(_) if index.kind != export::CUSTOM => {
+            config.snapshots.iter().all(|one| names.insert(&one.name))
+        }
+        _ => config.volume_snapshots.iter().all(|one| names.insert(&one.name)),
+    });
+    is_unique && index.attached.iter().all(has_unique_snapshots)
 }

@@ -2,11 +2,11 @@
 
 use super::exports::{self, directory};
 use base::id::VolumeId;
-use host::image::download;
+use host::allowance::Allowance;
 use host::path::Directory;
 use lxd_member::context::Context;
 use lxd_member::db::tables::volumes::{Kind, Volume};
-use lxd_member::error::{Error, ErrorContext, Result};
+use lxd_member::error::{ErrorContext, Result};
 use lxd_member::peers::Method;
 use lxd_member::peers::lookup::OtherMember;
 use lxd_resources::model::errors::host_error;
@@ -21,19 +21,20 @@ pub(super) async fn fetch(
     volume: &Volume,
     owner: Option<&OtherMember>,
     to: VolumeId,
+    allowance: &Allowance,
 ) -> Result<()> {
     match owner {
-        Some(member) => OldMember { member, volume }.fetch(ctx, to).await,
+        Some(member) => OldMember { member, volume, allowance }.fetch(ctx, to).await,
         None if volume.id == to => Ok(()),
         None => link(ctx, volume.id, to).await,
     }
 }
 
-/// The member with the backups of a moving instance or volume. They are read through its public API, which members of
-/// all releases have.
+/// The member with the backups of a moving instance or volume. They are read through its public API.
 struct OldMember<'a> {
     member: &'a OtherMember,
     volume: &'a Volume,
+    allowance: &'a Allowance,
 }
 
 impl OldMember<'_> {
@@ -75,8 +76,10 @@ impl OldMember<'_> {
         let sent = remote.forward(Method::GET, &url, Default::default(), Default::default());
         let response = sent.await.map_err(|reason| reason.at(&remote.address))?;
         let response = response.error_for_status().context("copy the backup")?;
-        let saved = download::store(response, file, |_| {}).await;
-        saved.map_err(|error| host_error(&error))
+
+        let mut file = self.allowance.create(file).await.map_err(|error| host_error(&error))?;
+        let saved = file.copy(Box::pin(response.bytes_stream())).await;
+        saved.map(drop).map_err(|error| host_error(&error))
     }
 
     fn url(&self, path: &str) -> String {
@@ -98,15 +101,6 @@ async fn link(ctx: &Context, from: VolumeId, to: VolumeId) -> Result<()> {
         keep(ctx, to, &backup, write).await?;
     }
     Ok(())
-}
-
-/// Returns an error if an instance or volume has backups, which the receiver of its move would not fetch.
-pub(crate) fn require_none(ctx: &Context, id: VolumeId, receiver: &OtherMember) -> Result<()> {
-    let Some(backup) = exports::list(ctx, id)?.pop() else { return Ok(()) };
-    Err(Error::conflict(format_args!(
-        "Member \"{}\" runs an older release, which would lose the backup \"{}\"; upgrade the member or delete the backup",
-        receiver.name, backup.name
-    )))
 }
 
 async fn keep(

@@ -3,7 +3,7 @@
 use super::transfer::{Fetch, Purpose, parts};
 use super::{moved_exports, precopy};
 use base::id::{SnapshotId, VolumeId};
-use futures::future::BoxFuture;
+use host::allowance::Allowance;
 use host::storage::Pool;
 use host::storage::volumes::Claim;
 use lxd_member::context::Context;
@@ -13,6 +13,7 @@ use lxd_member::error::Result;
 use lxd_member::jobs::Locked;
 use lxd_member::operations::Progress;
 use lxd_member::peers::lookup::{self, OtherMember};
+use lxd_resources::model::allowances;
 use serde::de::DeserializeOwned;
 
 /// An existing volume on any member, whose snapshots have configurations of type `C`.
@@ -22,6 +23,8 @@ pub(crate) struct Original<C> {
     pub snapshots: Vec<Snapshot<C>>,
     /// The snapshot whose contents the copy gets, or `None` for those of the volume.
     pub snapshot: Option<String>,
+    /// The project in which the copy gets the stored backups, although the original stays.
+    pub backups_for: Option<String>,
     purpose: Purpose,
     /// The id of the copy. An instance keeps its id when it moves.
     copy: VolumeId,
@@ -29,6 +32,25 @@ pub(crate) struct Original<C> {
     owner: Option<OtherMember>,
     progress: Progress,
     locked: Option<Locked>,
+}
+
+/// A claimed volume with the data that it receives.
+pub(crate) struct Delivery<'a> {
+    pub(super) data: Fetch<'a>,
+    pub(super) pool: &'a Pool,
+    pub(super) claim: &'a Claim,
+}
+
+/// Creates the volumes of a move. Either all of them have rounds, or none.
+pub(crate) async fn fetch_together(ctx: &Context, all: Vec<Delivery<'_>>) -> Result<()> {
+    if all.iter().any(|one| matches!(one.data.purpose, Purpose::Precopy { .. })) {
+        return Box::pin(precopy::fetch(ctx, all)).await;
+    }
+
+    for Delivery { data, pool, claim } in all {
+        Box::pin(data.into_volume(ctx, pool, claim)).await?;
+    }
+    Ok(())
 }
 
 impl<C: DeserializeOwned + Send + Sync + 'static> Original<C> {
@@ -53,9 +75,17 @@ impl<C: DeserializeOwned + Send + Sync + 'static> Original<C> {
             owner = Some(member);
         }
 
-        let snapshot = None;
-        let progress = progress.clone();
-        Ok(Some(Self { row, snapshots, snapshot, purpose, copy, owner, progress, locked: None }))
+        Ok(Some(Self {
+            row,
+            snapshots,
+            snapshot: None,
+            backups_for: None,
+            purpose,
+            copy,
+            owner,
+            progress: progress.clone(),
+            locked: None,
+        }))
     }
 
     /// Keeps locks until the original is dropped.
@@ -81,41 +111,30 @@ impl<C: DeserializeOwned + Send + Sync + 'static> Original<C> {
     /// Creates the claimed volume and its snapshots. A move also brings the stored backups. Running instances are paused,
     /// unless a snapshot is copied.
     pub(crate) async fn fetch(&self, ctx: &Context, pool: &Pool, claim: &Claim) -> Result<()> {
-        self.fetch_with(ctx, pool, claim, Box::pin(async { Ok(()) })).await
-    }
-
-    /// Like [`Self::fetch`], for a move of several volumes. `others` fetches the remaining ones before the last round.
-    pub(crate) async fn fetch_with(
-        &self,
-        ctx: &Context,
-        pool: &Pool,
-        claim: &Claim,
-        others: BoxFuture<'_, Result<()>>,
-    ) -> Result<()> {
-        if self.is_moving() {
+        if self.is_moving() || self.backups_for.is_some() {
             self.fetch_backups(ctx).await?;
         }
+        fetch_together(ctx, vec![self.delivery(pool, claim)]).await
+    }
 
-        let names = parts(self.snapshot_names(), None);
-        let data = self.data(&names);
-        match self.purpose {
-            Purpose::Precopy { id, .. } => {
-                Box::pin(precopy::fetch(ctx, id, data, pool, claim, others)).await
-            }
-            Purpose::Copy { .. } | Purpose::Move(_) => {
-                data.into_volume(ctx, pool, claim).await?;
-                others.await
-            }
-        }
+    /// Returns the data for the claimed volume and its snapshots.
+    pub(crate) fn delivery<'a>(&'a self, pool: &'a Pool, claim: &'a Claim) -> Delivery<'a> {
+        Delivery { data: self.data(parts(self.snapshot_names(), None)), pool, claim }
     }
 
     /// Stores the backups of the original as those of the copy.
     pub(crate) async fn fetch_backups(&self, ctx: &Context) -> Result<()> {
-        moved_exports::fetch(ctx, &self.row, self.owner.as_ref(), self.copy).await
+        let allowance = match &self.backups_for {
+            Some(project) => {
+                allowances::of(ctx, project, "export", allowances::Purpose::Files).await?
+            }
+            None => Allowance::new("export"),
+        };
+        moved_exports::fetch(ctx, &self.row, self.owner.as_ref(), self.copy, &allowance).await
     }
 
     /// Returns the snapshots and then the contents as data that is received under `names`.
-    pub(super) fn data<'a>(&'a self, names: &'a [Option<String>]) -> Fetch<'a> {
+    pub(super) fn data(&self, names: Vec<Option<String>>) -> Fetch<'_> {
         Fetch {
             volume: self.row.id,
             project: &self.row.project,

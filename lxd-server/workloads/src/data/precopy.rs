@@ -1,14 +1,14 @@
 //! The rounds in which the receiver of a move requests the data of a running instance.
 
 use super::moves::cancelled;
+use super::original::Delivery;
 use super::transfer::{DataRequest, Fetch, Purpose};
 use base::id::{MoveId, TemporaryId, VolumeId};
 use base::limits;
-use futures::future::BoxFuture;
-use host::storage::volumes::{Base, Claim, Format, Incoming};
-use host::storage::{self, Pool};
+use host::storage;
+use host::storage::volumes::{Base, Format, Incoming};
 use lxd_member::context::Context;
-use lxd_member::error::Result;
+use lxd_member::error::{Error, Result};
 use lxd_resources::model::errors::host_error;
 use parking_lot::{Mutex, MutexGuard};
 use std::collections::HashMap;
@@ -19,7 +19,7 @@ use tokio_util::io::InspectReader;
 
 /// A request for a round.
 pub struct Request {
-    /// The volume of the instance, or one that moves with it.
+    /// The volume of an instance, or one that moves with it.
     pub volume: VolumeId,
     pub data: DataRequest,
     /// The stream for the data.
@@ -42,77 +42,103 @@ impl Precopies {
     }
 }
 
-/// Creates a volume with the data of a running instance, which its owner stops for the last round of the move `id`.
-/// `others` runs before that round.
-pub(super) async fn fetch(
-    ctx: &Context,
-    id: MoveId,
-    mut data: Fetch<'_>,
-    pool: &Pool,
-    claim: &Claim,
-    others: BoxFuture<'_, Result<()>>,
-) -> Result<()> {
-    let host = |error: storage::Error| host_error(&error);
-    let is_same_pool = data.owner.is_none() && data.pool == pool.name.as_str();
-    let format = match data.format(ctx, pool).await? {
-        Format::Clones => Format::Clones,
-        // A received subvolume gets the name of the sent one, so both cannot be in one pool.
-        Format::Changes if !is_same_pool => Format::Changes,
-        _ if data.sends_files().await => Format::Files,
-        _ => Format::Tar,
-    };
+/// The receiver's side of the rounds for one volume.
+struct Rounds<'a> {
+    data: Fetch<'a>,
+    format: Format,
+    incoming: Incoming<'a>,
+    /// The rounds that have arrived.
+    count: u32,
+}
 
-    if let (Format::Tar, [snapshots @ .., _]) = (format, data.names)
-        && snapshots.len() > 1
-    {
-        // An earlier release only sends the common data of snapshots once if they have a separate stream.
-        let parts = snapshots.to_vec();
-        let purpose = Purpose::Move(id);
-        Fetch { parts, names: snapshots, purpose, ..data }.into_volume(ctx, pool, claim).await?;
-        data.parts = vec![None];
-        data.names = &[None];
+/// Creates volumes with the data of running instances. The last round of each follows the earlier rounds of all, because
+/// the owner stops the instances for it.
+pub(super) async fn fetch(ctx: &Context, deliveries: Vec<Delivery<'_>>) -> Result<()> {
+    let mut all = Vec::new();
+    for delivery in deliveries {
+        all.push(Rounds::new(ctx, delivery).await?);
     }
 
-    let mut incoming = Incoming::new(pool, claim, format).map_err(host)?;
     let received = async {
-        let mut previous = Duration::MAX;
-        let mut is_last = false;
-        let mut others = Some(others);
-        for round in 1..=limits::PRECOPY_ROUNDS_MAX {
-            is_last |= round == limits::PRECOPY_ROUNDS_MAX;
-            if let Some(others) = others.take_if(|_| is_last) {
-                others.await?;
-            }
-
-            data.purpose = Purpose::Precopy { id, is_last };
-            let started = Instant::now();
-            let stream = TemporaryId::random();
-            let from = data.open(ctx, stream, format, Base::default()).await?;
-            let mut bytes = 0;
-            let from = InspectReader::new(from, |data| bytes += data.len());
-
-            // The sender's copies are named after the stream, and can be in the same pool.
-            let copies = if format == Format::Changes { stream } else { TemporaryId::random() };
-            match round {
-                1 => incoming.receive(data.names, copies, from).await.map_err(host)?,
-                _ => incoming.update(copies, from).await.map_err(host)?,
-            }
-            tracing::info!(pool = %pool.name, round, bytes, "Received a round of a move");
-            if is_last {
-                break;
-            }
-
-            let took = started.elapsed();
-            // Clones take the same time in every round.
-            is_last = format == Format::Clones
-                || took < limits::PRECOPY_ROUND_GOAL
-                || took > previous / 4 * 3;
-            previous = took;
-            data.parts = vec![None];
+        for rounds in &mut all {
+            rounds.catch_up(ctx).await?;
+        }
+        for rounds in &mut all {
+            rounds.finish(ctx).await?;
         }
         Ok(())
     };
+    let mut received: Result<()> = Box::pin(received).await;
 
-    let received = received.await;
-    received.and(incoming.delete().await.map_err(host))
+    for rounds in all {
+        received = received.and(rounds.incoming.delete().await.map_err(host));
+    }
+    received
+}
+
+impl<'a> Rounds<'a> {
+    async fn new(ctx: &Context, Delivery { data, pool, claim }: Delivery<'a>) -> Result<Self> {
+        let is_same_pool = data.owner.is_none() && data.pool == pool.name.as_str();
+        let format = match data.format(ctx, pool).await? {
+            Format::Clones => Format::Clones,
+            // A received subvolume gets the name of the sent one, so both cannot be in one pool.
+            Format::Changes if !is_same_pool => Format::Changes,
+            _ => Format::Files,
+        };
+
+        let incoming = Incoming::new(pool, claim, format).map_err(host)?;
+        Ok(Self { data, format, incoming, count: 0 })
+    }
+
+    /// Receives rounds until one is short, or until they no longer become shorter.
+    async fn catch_up(&mut self, ctx: &Context) -> Result<()> {
+        let mut previous = Duration::MAX;
+        while self.count + 1 < limits::PRECOPY_ROUNDS_MAX {
+            let started = Instant::now();
+            self.receive(ctx).await?;
+
+            let took = started.elapsed();
+            // Clones take the same time in every round.
+            if self.format == Format::Clones
+                || took < limits::PRECOPY_ROUND_GOAL
+                || took > previous / 4 * 3
+            {
+                break;
+            }
+            previous = took;
+        }
+        Ok(())
+    }
+
+    /// Receives the last round.
+    async fn finish(&mut self, ctx: &Context) -> Result<()> {
+        if let Purpose::Precopy { is_last, .. } = &mut self.data.purpose {
+            *is_last = true;
+        }
+        self.receive(ctx).await
+    }
+
+    async fn receive(&mut self, ctx: &Context) -> Result<()> {
+        let Self { data, format, incoming, count } = self;
+        let stream = TemporaryId::random();
+        let from = data.open(ctx, stream, *format, Base::default()).await?;
+        let mut bytes = 0;
+        let from = InspectReader::new(from, |chunk| bytes += chunk.len());
+
+        // The sender's copies are named after the stream, and can be in the same pool.
+        let copies = if *format == Format::Changes { stream } else { TemporaryId::random() };
+        match *count {
+            0 => Box::pin(incoming.receive(&data.names, copies, from)).await.map_err(host)?,
+            _ => Box::pin(incoming.update(copies, from)).await.map_err(host)?,
+        }
+
+        *count += 1;
+        data.parts = vec![None];
+        tracing::info!(pool = data.pool, round = *count, bytes, "Received a round of a move");
+        Ok(())
+    }
+}
+
+fn host(error: storage::Error) -> Error {
+    host_error(&error)
 }

@@ -4,8 +4,7 @@
 
 use super::claims::{self, User, error};
 use super::download::Download;
-use super::link::Link;
-use super::migration;
+use super::migration::OfferedVolume;
 use super::original::Original;
 use super::snapshots::Contents;
 use base::failpoint::reached;
@@ -46,7 +45,7 @@ pub(crate) enum Supplier<C> {
     Member(Box<Original<C>>),
     /// Another cluster, whose offer has been read.
     Server {
-        link: Link,
+        offered: OfferedVolume,
         snapshots: Vec<Snapshot<C>>,
         sizes: Limits,
     },
@@ -155,7 +154,7 @@ impl Replacement {
         let pool = &pool.clone().with_volume_size(self.size);
         match original {
             Supplier::Member(original) => {
-                original.data(&received).into_volume(ctx, pool, &claim).await
+                original.data(received).into_volume(ctx, pool, &claim).await
             }
             Supplier::Backup { files, project, .. } => {
                 let quota = ctx
@@ -165,9 +164,9 @@ impl Replacement {
                 let id = self.files.id.temporary();
                 files.fetch(pool, &claim, Some(&self.files.name), quota, id).await
             }
-            Supplier::Server { link, snapshots, sizes } => {
+            Supplier::Server { offered, snapshots, sizes } => {
                 let wanted = Vec::from_iter(snapshots.iter().map(|snapshot| snapshot.name.clone()));
-                Box::pin(migration::receive(link, pool, &claim, wanted, &received, *sizes)).await
+                Box::pin(offered.receive(pool, &claim, wanted, &received, *sizes)).await
             }
         }
     }

@@ -79,9 +79,7 @@ impl CopiedVolumes {
             return Ok(());
         }
 
-        let name = TemporarySnapshot::new_name();
-        self.temporary = Some(name.clone());
-        TemporarySnapshot::Take { name, volumes: Selection::All }.send(ctx, &self.original).await?;
+        self.temporary = Some(TemporarySnapshot::begin(ctx, &self.original).await?);
         self.all.iter_mut().for_each(|copy| copy.snapshot.clone_from(&self.temporary));
         Ok(())
     }
@@ -151,12 +149,8 @@ impl CopiedVolumes {
 
     /// Deletes the temporary snapshot. The original must no longer be locked.
     pub(super) async fn end(self, ctx: &Context, progress: &Progress) {
-        let Some(name) = self.temporary else { return };
-
-        let request = TemporarySnapshot::Delete { name: name.clone() };
-        if let Err(error) = request.send(ctx, &self.original).await {
-            let text = format!("Snapshot \"{name}\" of the original remains until it expires");
-            Notes::new(progress).add(error.prefix(text).message);
+        if let Some(name) = self.temporary {
+            TemporarySnapshot::end(ctx, &self.original, name, progress).await;
         }
     }
 

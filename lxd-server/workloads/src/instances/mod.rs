@@ -32,6 +32,7 @@ mod list;
 mod logs;
 mod machine_import;
 mod metadata;
+mod migrated_volumes;
 mod migration;
 mod names;
 mod needs;

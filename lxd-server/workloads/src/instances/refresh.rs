@@ -120,10 +120,7 @@ impl Plan {
                     authorize(who, Action::Edit, &crate::volumes::object(kept))?;
                 }
                 Some(_) => {}
-                None => warnings.push(format!(
-                    "Storage volume \"{}\" keeps its present contents; to refresh it too, use --disk-volumes {ALL_EXCLUSIVE}",
-                    kept.name
-                )),
+                None => warnings.push(describe_kept(&kept.name)),
             }
             pairs.push(AttachedCopy {
                 original: disk.volume,
@@ -142,6 +139,13 @@ impl Plan {
         warnings.extend(found.iter().map(|volume| substitutes::describe(&copy.name, volume)));
         Ok(Self { volumes: CopiedVolumes::existing(original.row, pairs), warnings })
     }
+}
+
+/// Returns the warning about a volume of the copy that a refresh has left out without the client's choice.
+pub(super) fn describe_kept(volume: &str) -> String {
+    format!(
+        "Storage volume \"{volume}\" keeps its present contents; to refresh it too, use --disk-volumes {ALL_EXCLUSIVE}"
+    )
 }
 
 /// Refreshes a copy that the caller has locked. Unless `has_snapshots` is set, it keeps its snapshots.

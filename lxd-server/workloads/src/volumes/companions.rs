@@ -10,10 +10,9 @@ use super::exclusive::{belongs_to, disks_of, is_exclusive};
 use super::{CUSTOM, Consumer, Subject, attached, users};
 use crate::data::claims::{self, User};
 use crate::data::moves::cancelled;
-use crate::data::original::Original;
+use crate::data::original::{Delivery, Original};
 use crate::data::transfer::Purpose;
 use base::id::{InstanceId, MoveId, VolumeId};
-use futures::future::BoxFuture;
 use host::storage::Pool;
 use host::storage::volumes::{self, Claim};
 use lxd_member::access::{Caller, authorize_move};
@@ -124,15 +123,6 @@ pub fn movable(tx: &mut Tx<'_>, instance: &Expanded) -> Result<BTreeMap<String, 
     Ok(all)
 }
 
-/// Fetches the data of all copies. The last round of each follows the earlier rounds of all.
-pub(crate) fn fetch<'a>(ctx: &'a Context, all: &'a [Arriving]) -> BoxFuture<'a, Result<()>> {
-    Box::pin(async move {
-        let [first, others @ ..] = all else { return Ok(()) };
-        first.original.fetch_with(ctx, &first.pool, &first.claim, fetch(ctx, others)).await?;
-        resize(ctx, &first.row).await
-    })
-}
-
 impl Companion {
     /// Returns what the job of the receiver locks. The id of the copy stays unlocked, because the instance starts with it.
     pub(crate) fn receiver_lock(&self) -> Object {
@@ -172,6 +162,16 @@ impl Companion {
 }
 
 impl Arriving {
+    /// Returns the data for the copy. Once it has arrived, the caller continues with [`Self::resize`].
+    pub(crate) fn delivery(&self) -> Delivery<'_> {
+        self.original.delivery(&self.pool, &self.claim)
+    }
+
+    /// Gives the copy the size of the original.
+    pub(crate) async fn resize(&self, ctx: &Context) -> Result<()> {
+        resize(ctx, &self.row).await
+    }
+
     /// Makes the copy the source of the disks with its name, for a machine that starts before the handover.
     pub(crate) fn attach(&self, ctx: &Context, devices: &mut Devices) {
         let row = &self.row;

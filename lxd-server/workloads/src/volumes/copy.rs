@@ -29,6 +29,9 @@ pub struct VolumeCopy {
     pub(super) has_snapshots: bool,
     /// Whether the copy replaces the original, which its member has locked.
     pub(super) is_move: bool,
+    /// Whether the copy gets the stored backups, although it does not replace the original.
+    #[serde(skip)]
+    pub(super) has_backups: bool,
 }
 
 /// Creates a volume on this member with the contents of another one.
@@ -41,7 +44,10 @@ pub(super) async fn copy(
     let (found, snapshot) = find_source(ctx, subject, &source).await?;
     draft.adapt_to(&found);
     let has_snapshots = snapshot.is_none() && !source.volume_only;
-    let copy = VolumeCopy { draft, source: found.id, snapshot, has_snapshots, is_move: false };
+    // The clients of LXD 5.0 move a volume between members by offering it, copying it and deleting the original.
+    let has_backups = snapshot.is_none() && !source.operation.is_empty();
+    let source = found.id;
+    let copy = VolumeCopy { draft, source, snapshot, has_snapshots, is_move: false, has_backups };
     let own = ctx.clone();
     let who = subject.who.clone();
     let mut task = task("Copying storage volume", subject.project);
@@ -83,8 +89,14 @@ impl AttachedCopy {
         let draft = Draft::new(ctx, new, config, description, original.content_type()).await?;
 
         let draft = Draft { id, ..draft };
-        let copy =
-            VolumeCopy { draft, source: original.id, snapshot, has_snapshots, is_move: false };
+        let copy = VolumeCopy {
+            draft,
+            source: original.id,
+            snapshot,
+            has_snapshots,
+            is_move: false,
+            has_backups: false,
+        };
         create_copy(ctx, &copy, progress).await?;
         announce(ctx, who, &copy.draft, &ctx.events.location());
         Ok(())
@@ -163,7 +175,7 @@ pub(super) async fn create_copy(
     copy: &VolumeCopy,
     progress: &Progress,
 ) -> Result<()> {
-    let VolumeCopy { draft, source, snapshot, has_snapshots, is_move } = copy;
+    let VolumeCopy { draft, source, snapshot, has_snapshots, is_move, has_backups } = copy;
     let (purpose, locked) = match is_move {
         true => (Purpose::Move(MoveId::to(draft.id)), None),
         false => (Purpose::Copy { live: false }, Some(ctx.jobs.lock([volume_lock(*source)]).await)),
@@ -174,6 +186,7 @@ pub(super) async fn create_copy(
         return Err(Error::not_found("Snapshot not found"));
     }
     original.snapshot.clone_from(snapshot);
+    original.backups_for = has_backups.then(|| draft.project.clone());
     original.snapshots.retain(|one| *has_snapshots && Some(&one.name) != snapshot.as_ref());
     build(ctx, draft, &Origin::Copy(Box::new(original))).await
 }

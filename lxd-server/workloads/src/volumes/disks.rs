@@ -3,7 +3,7 @@
 
 use super::create::{self, Draft, Origin, announce, build};
 use super::{CUSTOM, Subject, exports, pool, task};
-use crate::data::foreign::Upload;
+use crate::data::foreign::Foreign;
 use crate::data::stored::Arriving;
 use base::id::VolumeId;
 use host::image::Disk;
@@ -16,9 +16,9 @@ use lxd_member::error::{Error, Result};
 use lxd_member::jobs::{Job, Object};
 use lxd_resources::model::errors::host_error;
 use shared_api::config::Map;
+use shared_api::exports::Index;
 use shared_api::operations::Operation;
 use shared_api::volumes::{BLOCK, REPLACES};
-use std::sync::Arc;
 
 /// A volume that the job of a new instance creates. Both become ready in one write.
 pub(crate) struct NewDisk {
@@ -74,19 +74,16 @@ impl NewDisk {
         Ok(Self { devices: vec![device.to_owned()], draft, origin })
     }
 
-    /// Like [`Self::new`], for the volume at this position in the export of an instance.
+    /// Like [`Self::new`], for a volume that arrives with its instance, and that `index` describes.
     pub(crate) async fn exported(
         ctx: &Context,
         subject: Subject<'_>,
         devices: Vec<String>,
-        upload: &Arc<Upload>,
-        number: usize,
+        index: &Index,
+        data: Foreign,
     ) -> Result<Self> {
-        let index = &upload.index.attached[number];
-        let (mut draft, origin) = exports::plan(ctx, subject, index, upload.clone()).await?;
+        let (mut draft, origin) = exports::plan(ctx, subject, index, data).await?;
         draft.config.remove(REPLACES);
-
-        upload.want(number).await;
         Ok(Self { devices, draft, origin })
     }
 

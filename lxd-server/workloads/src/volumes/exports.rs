@@ -169,7 +169,7 @@ pub async fn delete_backup(ctx: &Context, subject: Subject<'_>, name: &str) -> R
 pub async fn restore(ctx: &Context, subject: Subject<'_>, mut upload: Upload) -> Result<Operation> {
     let mut index = mem::take(&mut upload.index);
     let dropped = index.config.as_mut().map(remove_foreign_keys).unwrap_or_default();
-    let (draft, origin) = plan(ctx, subject, &index, Arc::new(upload)).await?;
+    let (draft, origin) = plan(ctx, subject, &index, Foreign::Upload(Arc::new(upload))).await?;
     let mut task = task("Restoring custom volume backup", subject.project);
     task.may_cancel = true;
     let who = subject.who.clone();
@@ -193,7 +193,7 @@ pub(super) async fn plan(
     ctx: &Context,
     subject: Subject<'_>,
     index: &Index,
-    upload: Arc<Upload>,
+    data: Foreign,
 ) -> Result<(Draft, Origin)> {
     if index.kind != CUSTOM {
         return Err(Error::invalid("The backup does not contain a custom volume"));
@@ -210,7 +210,7 @@ pub(super) async fn plan(
         Draft::new(ctx, new, volume.config, volume.description, &volume.content_type).await?;
 
     let (parts, snapshots) = contents(index, &draft.row(ctx.node.id()))?;
-    Ok((draft, Origin::Backup { data: Foreign::Upload(upload), parts, snapshots }))
+    Ok((draft, Origin::Backup { data, parts, snapshots }))
 }
 
 /// Returns the parts of a backup and its snapshots, as those of a volume of this member.

@@ -1,26 +1,29 @@
 //! Custom volumes that are sent to other clusters and received from them, with the protocol of `data/migration.rs`.
 //!
 //! The clients of LXD 5.0 also request copies between the members of one cluster in this way. The waiting operation then
-//! only names the volume, and the receiver makes an ordinary copy, which earlier releases and restricted clients can do.
+//! only names the volume, and the receiver makes an ordinary copy, which restricted clients can do, too.
 
 use super::create::{self, Draft, Origin, announce, build};
 use super::data::{block_size, quota};
 use super::{Subject, exports, refresh, reload_named, task};
 use crate::data::foreign::Foreign;
 use crate::data::link::Link;
-use crate::data::migration::{self, Offer, PROJECT};
+use crate::data::migration::{self, Offer, OfferedVolume, PROJECT, Wish};
 use crate::data::replacement::Supplier;
+use base::id::VolumeId;
 use host::export::CUSTOM;
 use host::storage::volumes::Limits;
 use lxd_member::access::Caller;
 use lxd_member::context::Context;
-use lxd_member::db::tables::snapshots;
+use lxd_member::db::Tx;
+use lxd_member::db::tables::snapshots::{self, SavedVolume};
 use lxd_member::db::tables::volumes::Volume;
 use lxd_member::error::{Error, Kind, Result};
 use lxd_member::peers::dial;
 use lxd_resources::model::locks::volume_lock;
 use lxd_resources::model::project_limits;
 use lxd_resources::owned;
+use shared_api::exports::Index;
 use shared_api::operations::Operation;
 use shared_api::paths;
 use shared_api::volumes::{ISO, VolumePost, VolumeSource, VolumesPost, is_disk};
@@ -44,11 +47,12 @@ pub async fn offer(
     let task = task(DESCRIPTION, subject.project);
     migration::spawn(ctx, subject.who, request.target, task, move |link| {
         Box::pin(async move {
+            Wish::receive(&link).await?;
             let _locked = link.unless_closed(own.jobs.lock([volume_lock(named.id)])).await?;
             let volume = reload_named(&own, &named).await?;
             let index = exports::index(&own, &volume, has_snapshots).await?;
             let offer = Offer { id: volume.id, index, has_snapshots };
-            Box::pin(offer.send(&own, &link, snapshot)).await
+            Box::pin(offer.send(&own, &link, &[], snapshot)).await
         })
     })
 }
@@ -83,7 +87,7 @@ pub(super) async fn resolve(
     });
     // Two clusters can have the same certificate.
     let Some((project, location)) = found else { return Ok(source) };
-    // The operation of an earlier release has ended already.
+    // An offer that cannot be cancelled ends when nobody connects.
     let _ = match owner {
         Some(owner) => owner.remote.delete(&path).await,
         None => ctx.operations.cancel(id).await,
@@ -116,15 +120,16 @@ pub(super) async fn receive(
     let task = task("Copying storage volume", subject.project);
     migration::spawn(ctx, subject.who, sender, task, move |link| {
         Box::pin(async move {
-            let mut offer = Offer::receive(&link, CUSTOM).await?;
-            offer.has_snapshots &= !is_alone;
-            if !offer.has_snapshots {
-                offer.index.snapshots.clear();
+            let mut offer = Offer::receive(&link, &[CUSTOM], Wish::default()).await?;
+            if is_alone || !offer.has_snapshots {
+                offer.omit_snapshots();
             }
             match copy {
                 Receiver::New(draft) => Box::pin(create(&own, &who, &link, draft, &offer)).await?,
                 Receiver::Existing(copy) => {
-                    Box::pin(update(&own, &who, &link, &copy, &offer)).await?;
+                    let offered = OfferedVolume::of(&link);
+                    let planned = OfferedRefresh::plan(&own, &offer, &offer.index, offered, copy);
+                    Box::pin(planned.await?.run(&own, &who)).await?;
                 }
             }
             migration::confirm(&link).await;
@@ -146,38 +151,57 @@ async fn create(
     mut draft: Draft,
     offer: &Offer,
 ) -> Result<()> {
-    draft.adapt_to(&original(offer, draft.row(ctx.node.id())));
+    draft.adapt_to(&original(offer.id, &offer.index, draft.row(ctx.node.id())));
     let row = draft.row(ctx.node.id());
     create::check(&row)?;
     let (parts, snapshots) = exports::contents(&offer.index, &row)?;
-    let origin = Origin::Backup { data: Foreign::Server(link.clone()), parts, snapshots };
+    let data = Foreign::Server(OfferedVolume::of(link));
+    let origin = Origin::Backup { data, parts, snapshots };
     build(ctx, &draft, &origin).await?;
     announce(ctx, who, &draft, &ctx.events.location());
     Ok(())
 }
 
-async fn update(
-    ctx: &Context,
-    who: &Caller,
-    link: &Link,
-    copy: &Volume,
-    offer: &Offer,
-) -> Result<()> {
-    refresh::check(&original(offer, copy.clone()), copy)?;
-    let (_, snapshots) = exports::contents(&offer.index, copy)?;
-    let quota =
-        ctx.db.read(|tx| project_limits::quota(tx, &copy.project, &copy.pool, quota(copy))).await?;
-    let sizes = Limits { quota: quota.of_backup(), block_bytes: block_size(copy) };
-    let supplier = Supplier::Server { link: link.clone(), snapshots, sizes };
-    let supplier = Box::pin(async { Ok(supplier) });
-    refresh::replace(ctx, who, copy, offer.has_snapshots, None, supplier).await
+/// The refresh of a volume from another cluster.
+pub(crate) struct OfferedRefresh {
+    copy: Volume,
+    has_snapshots: bool,
+    supplier: Supplier<SavedVolume>,
 }
 
-/// Returns the row of a copy with the id, the content type and the keys of the offered volume.
-fn original(offer: &Offer, copy: Volume) -> Volume {
-    let described = offer.index.config.as_ref().and_then(|config| config.volume.clone());
+impl OfferedRefresh {
+    /// Checks that a copy can receive the volume of an offer that `index` describes.
+    pub(crate) async fn plan(
+        ctx: &Context,
+        offer: &Offer,
+        index: &Index,
+        offered: OfferedVolume,
+        copy: Volume,
+    ) -> Result<Self> {
+        refresh::check(&original(offer.id, index, copy.clone()), &copy)?;
+        let (_, snapshots) = exports::contents(index, &copy)?;
+
+        let read =
+            |tx: &mut Tx<'_>| project_limits::quota(tx, &copy.project, &copy.pool, quota(&copy));
+        let quota = ctx.db.read(read).await?.of_backup();
+        let sizes = Limits { quota, block_bytes: block_size(&copy) };
+
+        let supplier = Supplier::Server { offered, snapshots, sizes };
+        Ok(Self { copy, has_snapshots: offer.has_snapshots, supplier })
+    }
+
+    pub(crate) async fn run(self, ctx: &Context, who: &Caller) -> Result<()> {
+        let Self { copy, has_snapshots, supplier } = self;
+        let supplier = Box::pin(async { Ok(supplier) });
+        refresh::replace(ctx, who, &copy, has_snapshots, None, supplier).await
+    }
+}
+
+/// Returns the row of a copy with this id, and with the content type and the keys of an offered volume.
+fn original(id: VolumeId, index: &Index, copy: Volume) -> Volume {
+    let described = index.config.as_ref().and_then(|config| config.volume.clone());
     let described = described.unwrap_or_default();
     let is_block = is_disk(&described.content_type);
     let is_iso = described.content_type == ISO;
-    Volume { id: offer.id, is_block, is_iso, config: described.config, ..copy }
+    Volume { id, is_block, is_iso, config: described.config, ..copy }
 }

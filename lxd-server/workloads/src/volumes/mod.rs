@@ -40,6 +40,7 @@ pub use exports::{
 pub use iso::import_iso;
 pub use list::{get, list, state, url};
 pub use lxd_resources::model::volume_users::find as attached;
+pub(crate) use migration::OfferedRefresh;
 pub use migration::offer;
 pub use relocate::{EndMove, relocate};
 pub use snapshots::{

@@ -84,7 +84,8 @@ pub async fn relocate(
         let source = row.id;
         let snapshot = None;
         let is_move = true;
-        let copy = VolumeCopy { draft, source, snapshot, has_snapshots, is_move };
+        let copy =
+            VolumeCopy { draft, source, snapshot, has_snapshots, is_move, has_backups: false };
         transfer(&ctx, &copy, member.as_ref(), &progress).await?;
         let location = member.map_or(row.member.clone(), |member| member.name);
         let arrived = announce_arrival(&ctx, &who, &copy.draft, &location);

@@ -84,10 +84,10 @@ pub(super) async fn consume(
 }
 
 /// Like [`consume`], for the frames of a section.
-pub(super) async fn consume_frames(
+pub(super) async fn consume_frames<T: Send + 'static>(
     frames: &mut Reader<impl AsyncRead + Unpin>,
-    work: impl FnOnce(&mut dyn Read) -> Result<(), Error> + Send + 'static,
-) -> Result<(), Error> {
+    work: impl FnOnce(&mut dyn Read) -> Result<T, Error> + Send + 'static,
+) -> Result<T, Error> {
     let (sender, chunks) = mpsc::channel(CHUNKS);
     let work = blocking(move || work(&mut Input { chunks, current: Cursor::default() }));
     let forward = async move {
@@ -98,7 +98,7 @@ pub(super) async fn consume_frames(
     };
 
     let (done, forwarded) = tokio::join!(work, forward);
-    done.and(forwarded)
+    done.and_then(|done| forwarded.map(|()| done))
 }
 
 async fn write_chunks<T: Send + 'static>(

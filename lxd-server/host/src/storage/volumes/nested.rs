@@ -1,7 +1,7 @@
 //! The subvolumes of a btrfs volume in streams with tarballs.
 //!
 //! The tarball contains their files. Before it, each subvolume has a frame with a comment, which a btrfs pool uses to create
-//! the subvolume. Other pools create a directory. So do earlier releases, which pass the comment to tar.
+//! the subvolume. Other pools create a directory.
 //! `btrfs send` would need a stream and a parent for each subvolume, and a second mechanism for refreshes.
 
 use std::ffi::OsStr;
@@ -11,11 +11,10 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Component, Path, PathBuf};
 
 use tokio::io::{AsyncRead, AsyncWrite};
-use uuid::Uuid;
 
 use super::frames::{Reader, Writer};
 use super::subvolume::{self, Nested};
-use super::{Volume, btrfs, dir, snapshot_path};
+use super::{Volume, btrfs, snapshot_path};
 use crate::storage::driver::{self, Kind};
 use crate::storage::{Error, Pool, blocking};
 use crate::tar;
@@ -65,9 +64,7 @@ pub(super) async fn send(
     Ok(())
 }
 
-/// Reads the comments of a stream, and gives a volume exactly these subvolumes, all writable. Its files are kept.
-///
-/// The volume must not be in use, and must contain no links, because paths are followed.
+/// Reads the comments of a stream, and creates these subvolumes in an empty volume, all writable.
 pub(super) async fn receive(
     driver: &Kind,
     volume: &Path,
@@ -80,20 +77,13 @@ pub(super) async fn receive(
     if !matches!(driver, Kind::Btrfs) {
         return Ok(Vec::new());
     }
-    for present in list(driver, volume).await? {
-        let path = volume.join(&present.path);
-        if !wanted.iter().any(|nested| nested.path == present.path) && subvolume::exists(&path) {
-            replace(&path, &beside(&path)).await?;
-        }
-    }
+
+    // A subvolume precedes those in it.
     for nested in &wanted {
         let path = volume.join(&nested.path);
-        if !subvolume::exists(&path) {
-            fs::create_dir_all(&path).map_err(Error::host("create", &path))?;
-            let new = beside(&path);
-            btrfs::create(&new).await?;
-            replace(&path, &new).await?;
-        }
+        let parent = path.parent().unwrap_or(volume);
+        fs::create_dir_all(parent).map_err(Error::host("create", parent))?;
+        btrfs::create(&path).await?;
     }
     Ok(wanted)
 }
@@ -106,17 +96,6 @@ pub(super) async fn unlock(driver: &Kind, volume: &Path) -> Result<(), Error> {
 /// Makes the received subvolumes read-only whose originals are.
 pub(super) async fn lock(driver: &Kind, volume: &Path, nested: Vec<Nested>) -> Result<(), Error> {
     on_btrfs(driver, volume, move |volume| subvolume::lock(volume, &nested)).await
-}
-
-/// Replaces a directory or subvolume by a copy, which shares its data. `new` is an empty subvolume, or does not exist.
-async fn replace(path: &Path, new: &Path) -> Result<(), Error> {
-    dir::copy(path, new).await?;
-    btrfs::delete(path).await?;
-    fs::rename(new, path).map_err(Error::host("move", new))
-}
-
-fn beside(path: &Path) -> PathBuf {
-    path.with_file_name(Uuid::new_v4().to_string())
 }
 
 fn parse(frame: &[u8]) -> Option<Nested> {

@@ -3,11 +3,13 @@
 
 mod receiver;
 mod sender;
+mod stream;
 
 pub(super) use receiver::Fetch;
 pub(crate) use receiver::{fetch_iso, reporter};
 pub(crate) use sender::{LocalVolume, Reading, read_together, read_volumes};
 pub use sender::{has_subvolumes, send_data};
+pub(super) use stream::{Receiver, Stream};
 
 use base::id::{MemberId, MoveId, TemporaryId};
 use host::storage::volumes::Format;
@@ -15,8 +17,8 @@ use lxd_member::error::Error;
 use serde::{Deserialize, Serialize};
 use shared_api::instances::InstanceKind;
 
-/// The formats in which this release sends the changes of a volume.
-pub const CHANGE_FORMATS: [Format; 2] = [Format::Files, Format::Patches];
+/// The formats of changes, for which members of 0.5 ask before a transfer.
+pub const CHANGE_FORMATS: [Format; 1] = [Format::Files];
 
 /// A request for the data of a volume, as members send it to the owner.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -29,17 +31,16 @@ pub struct DataRequest {
     pub parts: Vec<Option<String>>,
     pub format: Format,
     pub purpose: Purpose,
-    #[serde(default)]
     is_compressed: bool,
-    /// Whether the receiver of a move also fetches the backups. Older releases do not.
-    #[serde(default)]
+    /// Always true. Members of 0.5 otherwise reject the move of a volume with stored backups.
     fetches_backups: bool,
-    /// The project in which the receiver has found the volume. Older releases do not name it.
-    #[serde(default)]
-    project: Option<String>,
-    /// Whether the receiver describes its files in a stream with the same id. For patches, it always does.
-    #[serde(default)]
+    /// The project in which the receiver has found the volume.
+    project: String,
+    /// Whether the receiver describes its files in a stream with the same id.
     has_base: bool,
+    /// Whether a volume in use may begin with passes. Members of 0.5 do not know them.
+    #[serde(default)]
+    accepts_passes: bool,
 }
 
 /// The reason for which data is sent.

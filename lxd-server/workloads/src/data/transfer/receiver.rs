@@ -16,7 +16,6 @@ use lxd_member::peers::lookup::OtherMember;
 use lxd_member::peers::streams;
 use lxd_resources::model::errors::host_error;
 use lxd_resources::pools::no_pool;
-use serde_json::{Value, json};
 use shared_api::config::pool;
 use shared_api::paths;
 use shared_api::size::Size;
@@ -39,7 +38,7 @@ pub(in crate::data) struct Fetch<'a> {
     /// The names of the snapshots to send, and `None` for the volume.
     pub parts: Vec<Option<String>>,
     /// The names that the snapshots get, and `None` for the new volume.
-    pub names: &'a [Option<String>],
+    pub names: Vec<Option<String>>,
     pub purpose: Purpose,
     pub progress: Option<&'a Progress>,
 }
@@ -58,7 +57,7 @@ pub(crate) async fn fetch_iso(
         pool: &iso.pool,
         owner: Some(sender),
         parts: vec![None],
-        names: &[None],
+        names: vec![None],
         purpose: Purpose::Copy { live: false },
         progress: None,
     };
@@ -75,11 +74,11 @@ impl Fetch<'_> {
         claim: &Claim,
     ) -> Result<()> {
         let is_same_pool = self.owner.is_none() && self.pool == pool.name.as_str();
-        // Patches for linked files cost less than the copy of a directory.
+        // The changes of linked files cost less than the copy of a directory.
         if is_same_pool && !volumes::links_files(pool, claim) {
             let (source, _) = LocalVolume::find(ctx, self.volume, &self.parts).await?;
             return source
-                .copy(ctx, pool, claim, self.purpose, self.parts.iter().zip(self.names))
+                .copy(ctx, pool, claim, self.purpose, self.parts.iter().zip(&self.names))
                 .await;
         }
 
@@ -89,10 +88,8 @@ impl Fetch<'_> {
         let format = match self.format(ctx, pool).await? {
             Format::Clones => Format::Clones,
             Format::Changes if !exists => Format::Changes,
-            // A single new volume has no changes to find.
-            format if !exists && self.parts.len() == 1 => format,
-            _ if self.sends_files().await => Format::Files,
-            _ => Format::Patches,
+            Format::Subvolumes if !exists && self.parts.len() == 1 => Format::Subvolumes,
+            _ => Format::Files,
         };
 
         let mut incoming = Incoming::new(pool, claim, format).map_err(host)?;
@@ -102,21 +99,11 @@ impl Fetch<'_> {
                 false => Base::default(),
             };
             let data = self.open(ctx, id, format, base).await?;
-            incoming.receive(self.names, id, data).await.map_err(host)
+            incoming.receive(&self.names, id, data).await.map_err(host)
         };
         let received = received.boxed().await;
 
         received.and(incoming.delete().await.map_err(host))
-    }
-
-    /// Returns whether the owner supports [`Format::Files`].
-    pub(in crate::data) async fn sends_files(&self) -> bool {
-        let Some(owner) = self.owner else { return true };
-
-        // Earlier releases do not answer this, and later ones may list unknown formats.
-        let formats: Vec<Value> =
-            owner.remote.get(paths::INTERNAL_CHANGE_FORMATS).await.unwrap_or_default();
-        formats.contains(&json!(Format::Files))
     }
 
     /// Returns the best format for a new volume in this pool.
@@ -134,14 +121,11 @@ impl Fetch<'_> {
 
         let has_nested = match self.owner {
             None => has_subvolumes(ctx, self.volume).await?,
-            // Earlier releases do not answer this, and do not send such volumes.
-            Some(owner) => owner
-                .remote
-                .get(&paths::internal_instance_data(self.volume.get()))
-                .await
-                .unwrap_or(false),
+            Some(owner) => {
+                owner.remote.get(&paths::internal_instance_data(self.volume.get())).await?
+            }
         };
-        Ok(if has_nested { Format::Tar } else { format })
+        Ok(if has_nested { Format::Files } else { format })
     }
 
     /// Requests the data as a stream with a new id. `base` describes the files that the receiver has.
@@ -165,15 +149,16 @@ impl Fetch<'_> {
             purpose,
             is_compressed,
             fetches_backups: true,
-            project: Some(self.project.to_owned()),
-            has_base: format == Format::Patches || !base.is_empty(),
+            project: self.project.to_owned(),
+            has_base: !base.is_empty(),
+            accepts_passes: true,
         };
 
         let mut data: Data = match self.owner {
             None => open(ctx, self.volume, request, base, None).await?,
             Some(owner) => {
                 if request.has_base {
-                    streams::offer(ctx, owner.clone(), id, Cursor::new(base.encode(format)));
+                    streams::offer(ctx, owner.clone(), id, Cursor::new(base.encode()));
                 }
                 owner
                     .remote

@@ -1,11 +1,11 @@
 //! The side of a transfer that owns the volume and reads it.
 
-use super::{DataRequest, Purpose, no_live_migration, parts};
+use super::{DataRequest, Purpose, Receiver, Stream, no_live_migration, parts};
 use crate::data::precopy;
 use crate::data::shared;
-use crate::data::{moved_exports, moves, pause};
+use crate::data::{moves, pause};
 use base::id::{InstanceId, TemporaryId, VolumeId};
-use host::storage::volumes::{self, Base, Claim, Draft, Format, Origin, Volume, block};
+use host::storage::volumes::{self, Base, Claim, Draft, Origin, Volume, block};
 use host::storage::{self, Pool};
 use lxd_member::context::Context;
 use lxd_member::db::tables::snapshots;
@@ -22,17 +22,17 @@ use lxd_resources::model::volume_users;
 use lxd_resources::pools::{mounted_pool, no_pool};
 use std::path::PathBuf;
 use std::slice;
-use tokio::io::{AsyncReadExt, DuplexStream};
+use tokio::io::AsyncReadExt;
 
 /// Bytes between the program that reads the files and the connection.
 const BUFFER_BYTES: usize = 1 << 20;
 
 /// A volume of this member whose files are read.
 pub(crate) struct LocalVolume {
-    id: VolumeId,
+    pub(super) id: VolumeId,
     pub(crate) volume: Volume,
     /// The instances whose processes can change its files.
-    users: Vec<InstanceId>,
+    pub(super) users: Vec<InstanceId>,
 }
 
 /// The parts of a volume that are read together with those of others.
@@ -83,7 +83,7 @@ impl LocalVolume {
     }
 
     /// Returns whether running instances can change one of these parts.
-    fn may_change(&self, ctx: &Context, parts: &[Option<String>]) -> bool {
+    pub(super) fn may_change(&self, ctx: &Context, parts: &[Option<String>]) -> bool {
         let is_running = |id: &InstanceId| ctx.runtime.is_running(*id);
         parts.contains(&None) && self.users.iter().any(is_running)
     }
@@ -127,9 +127,6 @@ impl LocalVolume {
 pub async fn send_data(ctx: &Context, id: VolumeId, request: DataRequest) -> Result<()> {
     let receiver = lookup::existing(ctx, request.receiver).await?;
     let stream = request.id;
-    if !request.fetches_backups && !matches!(request.purpose, Purpose::Copy { .. }) {
-        moved_exports::require_none(ctx, id, &receiver)?;
-    }
 
     // A stream that fails later cannot contain the reason.
     if request.format.lacks_nested()
@@ -138,7 +135,7 @@ pub async fn send_data(ctx: &Context, id: VolumeId, request: DataRequest) -> Res
         return Err(host_error(&storage::Error::NestedSubvolume(path)));
     }
 
-    let base = match request.has_base || request.format == Format::Patches {
+    let base = match request.has_base {
         true => receive_base(ctx, &receiver, &request).await?,
         false => Base::default(),
     };
@@ -149,8 +146,7 @@ pub async fn send_data(ctx: &Context, id: VolumeId, request: DataRequest) -> Res
             let found = ctx.db.read_local(|tx| table::by_id(tx, id)).await?;
             let kind = found.as_ref().map(table::Volume::instance_kind).unwrap_or_default();
             // Only instances keep their id in a move to another project.
-            if found.zip(request.project.as_ref()).is_some_and(|(row, named)| row.project != *named)
-            {
+            if found.is_some_and(|row| row.project != request.project) {
                 return Err(Error::not_found("Instance not found"));
             }
             if live && ctx.runtime.is_running(id.instance()) {
@@ -191,7 +187,7 @@ async fn receive_base(
     let received = streams::receive(ctx, receiver, request.id).read_to_end(&mut bytes).await;
     received.context("receive the checksums of the copy")?;
 
-    Base::decode(request.format, &bytes).ok_or_else(|| receiver.remote.lost())
+    Base::decode(&bytes).ok_or_else(|| receiver.remote.lost())
 }
 
 /// Starts to read a volume, and returns the stream. `locked` is released when everything is sent.
@@ -212,47 +208,24 @@ pub(super) async fn open(
     }
 
     let (source, pool) = LocalVolume::find(ctx, id, &request.parts).await?;
+    if matches!(request.purpose, Purpose::Move(_)) && source.may_change(ctx, &request.parts) {
+        return Err(Error::conflict("A running instance uses the storage volume"));
+    }
+
     let ctx = ctx.clone();
     tokio::spawn(async move {
         let _locked = locked;
+        let DataRequest { id, receiver, parts, format, accepts_passes, .. } = request;
+        let receiver = Receiver::Member(receiver);
+        let stream = Stream { id, parts: &parts, format, base, accepts_passes, receiver };
+
         // The receiver notices that the end is missing.
-        if let Err(error) = Box::pin(send(&ctx, &source, &pool, &request, base, to)).await {
+        if let Err(error) = Box::pin(stream.send(&ctx, &source, &pool, to)).await {
             let volume = source.volume;
             tracing::warn!(?volume, "The data was not sent: {}", error.chain());
         }
     });
     Ok(from)
-}
-
-async fn send(
-    ctx: &Context,
-    source: &LocalVolume,
-    pool: &Pool,
-    request: &DataRequest,
-    base: Base,
-    mut to: DuplexStream,
-) -> Result<()> {
-    let sent = read_volumes(ctx, source, pool, &request.parts, request.id, async |volumes| {
-        // Paused instances cannot wait until the network is repaired.
-        let is_urgent = request.receiver != ctx.node.id()
-            && !volumes.is_copy()
-            && source.may_change(ctx, &request.parts);
-        let send = async move {
-            volumes.send(request.format, base, &mut to).await?;
-            if request.format == Format::Clones {
-                // This returns when the receiver has closed the stream.
-                let _ = to.read_u8().await;
-            }
-            Ok::<_, storage::Error>(())
-        };
-        tokio::select! {
-            sent = send => sent.map_err(|error| host_error(&error)),
-            () = lookup::gone(ctx, request.receiver), if is_urgent => {
-                Err(Error::unavailable("The receiving member does not answer"))
-            }
-        }
-    });
-    Box::pin(sent).await
 }
 
 /// Reads the files of a volume that the caller has locked, while they do not change. `parts` contains the names of

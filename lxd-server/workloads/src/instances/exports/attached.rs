@@ -1,7 +1,7 @@
-//! The custom volumes in the export of an instance. The imported instance gets them as new volumes.
+//! The custom volumes in the export or offer of an instance. The new instance gets them as new volumes.
 
 use crate::data::dates::time;
-use crate::data::foreign::Upload;
+use crate::data::foreign::Foreign;
 use crate::instances::copied_volumes::free_name;
 use crate::instances::create::Draft;
 use crate::volumes::{CUSTOM, NewDisk, Subject, devices_of, parts};
@@ -12,7 +12,6 @@ use lxd_member::error::{Error, Result};
 use lxd_resources::pools;
 use shared_api::config::{Devices, Map, device, disk_source};
 use shared_api::exports::{Index, Overrides};
-use std::sync::Arc;
 
 /// A volume of the export, and the new volume that gets its data.
 struct Imported<'a> {
@@ -23,23 +22,24 @@ struct Imported<'a> {
 }
 
 /// Adds the volumes of an export to the new instance, and attaches them to it and to its `snapshots`. Returns the warnings.
-pub(super) async fn add(
+pub(in crate::instances) async fn add(
     ctx: &Context,
     draft: &mut Draft,
-    upload: &Arc<Upload>,
+    instance: &Index,
+    data: &Foreign,
     overrides: &Overrides,
     snapshots: &mut [Snapshot],
 ) -> Result<Vec<String>> {
-    if upload.index.attached.is_empty() {
+    if instance.attached.is_empty() {
         return Ok(Vec::new());
     }
-    let devices = candidates(ctx, draft, &upload.index, overrides).await?;
+    let devices = candidates(ctx, draft, instance, overrides).await?;
 
     let mut all = Vec::<Imported>::new();
     let mut warnings = Vec::new();
-    for (number, index) in upload.index.attached.iter().enumerate() {
+    for (number, index) in instance.attached.iter().enumerate() {
         let former = &index.name;
-        let disks = disks(&upload.index, index, &devices);
+        let disks = disks(instance, index, &devices);
         let Some(first) = disks.first() else {
             warnings
                 .push(format!("The storage volume \"{former}\" of the backup was not imported"));
@@ -57,7 +57,8 @@ pub(super) async fn add(
 
         let Draft { who, project, .. } = &*draft;
         let subject = Subject { who, project, pool: &pool, kind: CUSTOM, name: &name };
-        let new = Box::pin(NewDisk::exported(ctx, subject, disks.clone(), upload, number)).await;
+        let data = data.attached(number).await?;
+        let new = Box::pin(NewDisk::exported(ctx, subject, disks.clone(), index, data)).await;
         let new = new
             .map_err(|error| error.prefix(format_args!("Failed to import volume \"{former}\"")))?;
 
@@ -70,7 +71,7 @@ pub(super) async fn add(
         all.push(imported);
     }
 
-    snapshots.iter_mut().try_for_each(|snapshot| redirect(&upload.index, &all, snapshot))?;
+    snapshots.iter_mut().try_for_each(|snapshot| redirect(instance, &all, snapshot))?;
     Ok(warnings)
 }
 
@@ -152,7 +153,8 @@ fn redirect(instance: &Index, all: &[Imported<'_>], snapshot: &mut Snapshot) -> 
     parts::set_listed(saved, &listed)
 }
 
-fn exported_devices(index: &Index) -> Devices {
+/// Returns the devices that the original has with those of its profiles.
+pub(in crate::instances) fn exported_devices(index: &Index) -> Devices {
     let exported = index.config.as_ref().and_then(|config| config.container.as_ref());
     exported.map(|instance| instance.expanded_devices.clone()).unwrap_or_default()
 }

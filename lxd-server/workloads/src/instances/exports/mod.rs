@@ -1,6 +1,6 @@
 //! Backups of instances: files that the owner keeps until clients have fetched them, and instances created from such files.
 
-mod attached;
+pub(super) mod attached;
 mod create;
 pub(super) mod disk;
 mod foreign_keys;

@@ -69,9 +69,9 @@ pub async fn restore_backup(
     }
     let mut notes =
         foreign_keys::adapt(draft.kind()?, &mut draft.request.instance, &mut snapshots)?;
-    notes.extend(
-        Box::pin(attached::add(ctx, &mut draft, &upload, overrides, &mut snapshots)).await?,
-    );
+    let data = Foreign::Upload(Arc::clone(&upload));
+    let added = attached::add(ctx, &mut draft, index, &data, overrides, &mut snapshots);
+    notes.extend(Box::pin(added).await?);
     let found = Box::pin(find_substitutes(ctx, &draft, index, overrides)).await?;
 
     let keys = &draft.request.instance.config;
@@ -79,7 +79,6 @@ pub async fn restore_backup(
     notes.extend(group.map(|name| placement::describe_missing(place.project, &name)));
 
     let disk_bytes = disk::limit_of(ctx, &draft).await?;
-    let data = Foreign::Upload(upload);
     let origin = Origin::Backup(Box::new(Restored { data, snapshots, template_event, disk_bytes }));
     let mut task = task("Restoring backup", place.project, &draft.name);
     task.may_cancel = true;

@@ -1,8 +1,9 @@
 //! Moving instances to other members, pools and projects, with the protocol of `data/moves.rs`. An instance keeps its row and its id.
 
+mod convoy;
 mod destination;
-mod group;
 mod live;
+mod place;
 mod precopy;
 mod receive;
 mod record;
@@ -13,10 +14,10 @@ mod send;
 pub use host::instance::Blueprint;
 pub use live::{Live, check as check_live};
 pub use live::{check_arrival, confirm_memory, send_memory};
+pub use place::MovingData;
 pub use receive::{ArrivingData, receive_instance};
 pub use replica::UsedReplica;
 pub use restart::StartMoved;
-pub use send::MovingData;
 pub use send::Relocation;
 
 use super::task;
@@ -62,13 +63,10 @@ pub struct Move {
     /// The last start, RFC 3339, or empty.
     last_used: String,
     /// The custom volumes that move with the instance.
-    #[serde(default)]
     volumes: Vec<Companion>,
-    #[serde(default)]
     overrides: Overrides,
     /// The point with all data of the stopped instance, if the receiver holds a replica. In a live move, its tail has
     /// the rest.
-    #[serde(default)]
     replica: Option<PointId>,
     /// The hardware of a machine that keeps running.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -110,6 +108,11 @@ impl Move {
     fn legs(&self, id: InstanceId) -> Vec<(InstanceId, &Self)> {
         let mates = self.mates.iter().map(|leg| (leg.instance, &leg.new));
         std::iter::once((id, self)).chain(mates).collect()
+    }
+
+    /// Returns whether the move changes nothing of an instance in this pool but its member and its name.
+    fn keeps_data(&self, pool: &str) -> bool {
+        self.pool == pool && self.has_snapshots && self.overrides.is_empty()
     }
 
     /// Returns the move that a client requests for an instance of this member.

@@ -1,21 +1,23 @@
-//! Copying the data of an instance while it still runs, so that it only stops for its last changes.
+//! Copying the data of instances while they still run, so that they only stop for their last changes.
 //!
 //! The receiver requests one round after another, because it knows when the previous one is on disk. The job of the move
-//! serves these requests, so the instance is never paused or stopped for a move that has already ended.
+//! serves these requests, so no instance is ever paused or stopped for a move that has already ended.
 
+use super::restart::stop_group;
+use crate::data::moves::Handover;
 use crate::data::pause;
 use crate::data::precopy::Request;
 use crate::data::shared;
 use crate::data::transfer::{LocalVolume, Purpose};
-use crate::instances::state;
 use base::failpoint::reached;
-use base::id::{InstanceId, MoveId, VolumeId};
+use base::id::{MoveId, VolumeId};
 use host::storage;
 use host::storage::volumes::{self, Round, Sent};
 use lxd_member::context::Context;
 use lxd_member::error::{Error, Result};
 use lxd_member::jobs::Job;
 use lxd_resources::model::errors::host_error;
+use lxd_resources::model::placement::Together;
 use std::collections::HashMap;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
@@ -24,22 +26,22 @@ use tokio_util::sync::CancellationToken;
 pub(super) struct Sender<'a> {
     pub(super) ctx: &'a Context,
     pub(super) job: &'a mut Job,
-    pub(super) instance: InstanceId,
-    /// Cancelled when the instance stops for the last round.
+    pub(super) group: &'a Together,
+    /// Cancelled when the instances stop for the last round.
     pub(super) stopped: &'a CancellationToken,
 }
 
 impl Sender<'_> {
-    /// Serves the requests for the move with this id until `moved` has ended, and returns its result.
+    /// Serves the requests for the moves with these ids until `moved` has ended, and returns its result.
     pub(super) async fn serve(
         mut self,
-        id: MoveId,
-        moved: impl Future<Output = Result<()>>,
-    ) -> Result<()> {
+        ids: &[MoveId],
+        moved: impl Future<Output = Result<Handover>>,
+    ) -> Result<Handover> {
         let ctx = self.ctx;
         let ended = CancellationToken::new();
         let (sender, mut requests) = mpsc::channel(1);
-        shared::state(ctx).precopies.lock().insert(id, sender);
+        shared::state(ctx).precopies.lock().extend(ids.iter().map(|id| (*id, sender.clone())));
 
         let moved = async {
             let _ended = ended.drop_guard_ref();
@@ -62,7 +64,7 @@ impl Sender<'_> {
         };
 
         let (moved, served) = tokio::join!(moved, served);
-        shared::state(ctx).precopies.lock().remove(&id);
+        shared::state(ctx).precopies.lock().retain(|id, _| !ids.contains(id));
         // The receiver does not know why data is missing.
         moved.map_err(|error| served.err().unwrap_or(error))
     }
@@ -74,14 +76,13 @@ impl Sender<'_> {
         ended: &CancellationToken,
     ) -> Result<()> {
         let ctx = self.ctx;
-        let id = self.instance;
+        let group = self.group;
         let (source, pool) = LocalVolume::find(ctx, volume, &request.parts).await?;
         let round = match request.purpose {
             Purpose::Precopy { is_last: true, .. } => {
                 reached("move: copied");
                 self.stopped.cancel();
-                state::stop_in_time(ctx, id).await?;
-                ctx.runtime.close_files(id).await;
+                stop_group(ctx, group).await?;
                 reached("move: stopped");
                 Round::Last
             }
@@ -91,7 +92,7 @@ impl Sender<'_> {
             volumes::prepare(&pool, &source.volume, &request.parts, request.id).await.map_err(host)
         };
         // The pause lets writes in progress finish.
-        let outgoing = pause::during(ctx, self.job, &[id], &[], prepare).await?;
+        let outgoing = pause::during(ctx, self.job, &group.ids, &[], prepare).await?;
         sent.push(outgoing).await.map_err(host)?;
         match ended.run_until_cancelled(sent.send(round, request.format, to)).await {
             // The receiver has given up, and reports its reason.

@@ -3,16 +3,17 @@
 use super::{Move, MovingData, destination, live, replica};
 use crate::data::claims;
 use crate::data::moves::{Location, OldPlace, cancelled};
-use crate::data::original::Original;
+use crate::data::original::{Original, fetch_together};
 use crate::data::transfer::Purpose;
 use crate::instances::values::check_privileges_of;
 use crate::instances::{addresses, admission, dependencies, state};
 use crate::instances::{require_group_start, require_shared_paths};
-use crate::volumes::companions::{self, Arriving, Companion};
+use crate::volumes::companions::{Arriving, Companion};
 use crate::volumes::substitutes::{self, Destination};
 use crate::volumes::{Consumer, check_attached, iso_copies};
 use base::failpoint::reached;
 use base::id::{InstanceId, MemberId};
+use host::storage::Pool;
 use host::storage::volumes::{Claim, Quota};
 use lxd_member::context::Context;
 use lxd_member::db::tables::failovers;
@@ -90,9 +91,25 @@ pub(super) async fn receive(
     new: &Move,
     progress: &Progress,
 ) -> Result<()> {
+    // A stopped instance can carry a volume that a running one uses.
+    let legs = new.legs(id);
+    let is_in_use = legs.iter().any(|(_, new)| new.is_active);
+
+    let mut reserved = Vec::new();
+    for (id, new) in legs {
+        let purpose = match is_in_use {
+            true => Purpose::Precopy { id: new.id, is_last: false },
+            false => Purpose::Move(new.id),
+        };
+        reserved.push(Box::pin(Reserved::new(ctx, job, id, new, purpose, progress)).await?);
+    }
+    if new.replica.is_none() {
+        Box::pin(fetch(ctx, &reserved)).await?;
+    }
+
     let mut all = Vec::new();
-    for (id, new) in new.legs(id) {
-        all.push(Box::pin(fetch(ctx, job, id, new, progress)).await?);
+    for one in reserved {
+        all.push(Box::pin(one.complete(ctx, job, progress)).await?);
     }
     reached("move: received");
 
@@ -118,85 +135,123 @@ pub(super) async fn receive(
     }
 }
 
-/// Creates the volumes of one instance on this member.
-async fn fetch<'a>(
-    ctx: &Context,
-    job: &mut Job,
-    id: InstanceId,
+/// The places of a moving instance and its volumes on this member, before they have any data.
+struct Reserved<'a> {
     new: &'a Move,
-    progress: &Progress,
-) -> Result<Handover<'a>> {
-    let node = ctx.node.id();
-    let read = ctx.db.read(|tx| {
-        let present = expand::by_id(tx, id)?;
-        Ok((destination::arrived(tx, &present, new, node)?, present))
-    });
-    let (arrived, present) = read.await?;
-    admit(ctx, new, &present, &arrived).await?;
+    /// The instance before and after the move.
+    former: Instance,
+    arrived: Expanded,
+    original: Original<Saved>,
+    pool: Pool,
+    /// The pool with the size that the new volume needs.
+    sized: Pool,
+    claim: Claim,
+    volumes: Vec<Arriving>,
+}
 
-    // A stopped machine also moves if no member can provide its ISO volumes.
-    let provided = iso_copies::attach(ctx, &mut arrived.clone()).await;
-    if new.is_active {
-        provided?;
+/// Creates all volumes with the data of their owner.
+async fn fetch(ctx: &Context, all: &[Reserved<'_>]) -> Result<()> {
+    let mut deliveries = Vec::new();
+    for Reserved { original, sized, claim, volumes, .. } in all {
+        deliveries.push(original.delivery(sized, claim));
+        deliveries.extend(volumes.iter().map(Arriving::delivery));
     }
+    fetch_together(ctx, deliveries).await?;
 
-    let purpose = match new.is_active {
-        true => Purpose::Precopy { id: new.id, is_last: false },
-        false => Purpose::Move(new.id),
-    };
-
-    // The rollback runs in reverse order, so it closes the move before it decides about these volumes.
-    let mut arriving = Vec::new();
-    for volume in &new.volumes {
-        arriving.push(volume.reserve(ctx, job, purpose, progress).await?);
-    }
-
-    let disk = RootDisk::of(&arrived);
-    let pool = mounted_pool(ctx, &new.pool).await?.ok_or_else(no_pool)?;
-    let volume = instance_volume(&arrived.row.project, &new.name);
-    let claim = Claim::volume(&pool, &volume).map_err(claims::error)?;
-    let place = MovingData::new(new, &arrived.row);
-    job.undo(&ArrivingData { place: place.clone(), claim: claim.clone() }).await?;
-
-    let original =
-        Original::<Saved>::read(ctx, id.volume(), id.volume(), purpose, progress).await?;
-    let mut original =
-        original.filter(|found| found.row.node == new.owner).ok_or_else(cancelled)?;
-    original.snapshots.retain(|_| new.has_snapshots);
-    let replays = match new.replica {
-        Some(point) => {
-            let arrival = replica::Arrival {
-                place,
-                point,
-                original: &original,
-                claim: &claim,
-                companions: &arriving,
-            };
-            Box::pin(arrival.activate(ctx, job)).await?
+    for one in all {
+        for volume in &one.volumes {
+            volume.resize(ctx).await?;
         }
-        None => {
-            let quota = ctx
-                .db
-                .read_local(|tx| project_limits::quota(tx, &arrived.row.project, &new.pool, None));
-            let sized = disk.pool_with(&pool, &original.snapshots, quota.await?);
-            original.fetch_with(ctx, &sized, &claim, companions::fetch(ctx, &arriving)).await?;
-            Vec::new()
+    }
+    Ok(())
+}
+
+impl<'a> Reserved<'a> {
+    /// Checks an instance, claims the places of its volumes, and fetches their stored backups.
+    async fn new(
+        ctx: &Context,
+        job: &mut Job,
+        id: InstanceId,
+        new: &'a Move,
+        purpose: Purpose,
+        progress: &Progress,
+    ) -> Result<Self> {
+        let node = ctx.node.id();
+        let read = ctx.db.read(|tx| {
+            let present = expand::by_id(tx, id)?;
+            Ok((destination::arrived(tx, &present, new, node)?, present))
+        });
+        let (arrived, present) = read.await?;
+        admit(ctx, new, &present, &arrived).await?;
+
+        // A stopped machine also moves if no member can provide its ISO volumes.
+        let provided = iso_copies::attach(ctx, &mut arrived.clone()).await;
+        if new.is_active {
+            provided?;
         }
-    };
 
-    // A block disk keeps its length, even beyond its size.
-    disk.check_volume(&pool, &volume, Quota::default())?;
-    let length =
-        disk.initialize(&pool, &volume, Quota { volume: disk.limit(), project: None }).await?;
+        // The rollback runs in reverse order, so it closes the move before it decides about these volumes.
+        let mut volumes = Vec::new();
+        for volume in &new.volumes {
+            volumes.push(volume.reserve(ctx, job, purpose, progress).await?);
+        }
 
-    if let Some(blueprint) = &new.blueprint {
-        let companions = &arriving;
-        let arrival = live::Arrival { new, blueprint, arrived: &arrived, companions, progress };
-        Box::pin(arrival.receive(ctx, replays)).await?;
+        let project = &arrived.row.project;
+        let pool = mounted_pool(ctx, &new.pool).await?.ok_or_else(no_pool)?;
+        let claim = Claim::volume(&pool, &instance_volume(project, &new.name));
+        let claim = claim.map_err(claims::error)?;
+        let place = MovingData::new(new, &arrived.row);
+        job.undo(&ArrivingData { place, claim: claim.clone() }).await?;
+
+        let original =
+            Original::<Saved>::read(ctx, id.volume(), id.volume(), purpose, progress).await?;
+        let mut original =
+            original.filter(|found| found.row.node == new.owner).ok_or_else(cancelled)?;
+        original.snapshots.retain(|_| new.has_snapshots);
+
+        original.fetch_backups(ctx).await?;
+        for volume in &volumes {
+            volume.original.fetch_backups(ctx).await?;
+        }
+
+        let quota = ctx.db.read_local(|tx| project_limits::quota(tx, project, &new.pool, None));
+        let sized = RootDisk::of(&arrived).pool_with(&pool, &original.snapshots, quota.await?);
+        Ok(Self { new, former: present.row, arrived, original, pool, sized, claim, volumes })
     }
 
-    let former = present.row;
-    Ok(Handover { id, new, node, former, volumes: arriving, length, device_id: new_id() })
+    /// Creates the volumes from the replica unless they were fetched, and receives the memory of a running machine.
+    async fn complete(
+        self,
+        ctx: &Context,
+        job: &mut Job,
+        progress: &Progress,
+    ) -> Result<Handover<'a>> {
+        let Self { new, former, arrived, pool, claim, volumes, .. } = self;
+        let companions = &volumes;
+
+        let mut replays = Vec::new();
+        if let Some(point) = new.replica {
+            let place = MovingData::new(new, &arrived.row);
+            let arrival =
+                replica::Arrival { place, point, instance: former.id, claim: &claim, companions };
+            replays = Box::pin(arrival.activate(ctx, job)).await?;
+        }
+
+        // A block disk keeps its length, even beyond its size.
+        let disk = RootDisk::of(&arrived);
+        let volume = claim.volume_name();
+        disk.check_volume(&pool, volume, Quota::default())?;
+        let length =
+            disk.initialize(&pool, volume, Quota { volume: disk.limit(), project: None }).await?;
+
+        if let Some(blueprint) = &new.blueprint {
+            let arrival = live::Arrival { new, blueprint, arrived: &arrived, companions, progress };
+            Box::pin(arrival.receive(ctx, replays)).await?;
+        }
+
+        let node = ctx.node.id();
+        Ok(Handover { id: former.id, new, node, former, volumes, length, device_id: new_id() })
+    }
 }
 
 /// Checks that this host can run an instance that comes from another member or changes.
@@ -260,8 +315,7 @@ impl Handover<'_> {
         moves::complete(tx, new.id, id, &place(&arrived.row))?;
 
         // Changes of the settings and snapshots cannot be undone, and a guest that continues may write at once.
-        let is_unchanged =
-            present.row.pool == new.pool && new.has_snapshots && new.overrides.is_empty();
+        let is_unchanged = new.keeps_data(&present.row.pool);
         if new.is_active && !is_live && present.row.node != node && is_unchanged {
             moves::begin(tx, new.return_id, &place(&present.row))?;
         }

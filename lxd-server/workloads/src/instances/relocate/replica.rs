@@ -1,13 +1,12 @@
-//! Moves to a member that holds a replica of the instance. They only send the last changes, as a round.
+//! Moves to a member that holds replicas of the instances. They only send the last changes, as a round.
 
-use super::{Move, MovingData};
+use super::restart::stop_group;
+use super::{Leg, MovingData};
 use crate::data::moves::OldPlace;
-use crate::data::original::Original;
-use crate::instances::state;
 use crate::replicas::activation::Activation;
 use crate::replicas::round::{Occasion, Outcome, Round};
 use crate::replicas::scope::{self, Scope};
-use crate::replicas::{attributes, holder, live_move_lock, replica_lock};
+use crate::replicas::{attributes, holder, live_move_lock, replica_lock, replica_locks};
 use crate::volumes::companions::Arriving;
 use base::id::{InstanceId, MemberId, PointId};
 use futures::FutureExt;
@@ -16,21 +15,21 @@ use host::storage::volumes::replica::Replay;
 use lxd_member::context::Context;
 use lxd_member::db::Tx;
 use lxd_member::db::tables::replicas::{self, Replica};
-use lxd_member::db::tables::snapshots::Saved;
 use lxd_member::error::{Error, Result};
 use lxd_member::jobs::{Job, Locked, Undo};
 use lxd_member::operations::Progress;
 use lxd_member::peers::lookup::OtherMember;
+use lxd_resources::model::placement::Together;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
 /// The pause between two attempts to end the rounds of a cancelled move.
 const CANCEL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// The replica on the receiver of a move, which gets no other rounds in the meantime.
+/// The replicas on the receiver of a move, which get no other rounds in the meantime.
 pub(super) struct Holder<'a> {
     ctx: &'a Context,
-    id: InstanceId,
+    group: &'a Together,
     member: &'a OtherMember,
     /// The point whose tail gets the writes of a machine that keeps running.
     mirrored: Option<PointId>,
@@ -38,75 +37,90 @@ pub(super) struct Holder<'a> {
 }
 
 impl<'a> Holder<'a> {
-    /// Updates the replica on the receiver while the instance is not locked yet. Returns `None` if it has none that works.
-    pub(super) async fn prepare(
+    /// Returns an error if the receiver still has data of the group from before a failover.
+    pub(super) async fn require_no_remains(
+        ctx: &Context,
+        group: &Together,
+        member: &OtherMember,
+    ) -> Result<()> {
+        require_no_remains(&ctx.db.read_local(|tx| scope::by_id(tx, group.first())).await?, member)
+    }
+
+    /// Updates the replica of a single instance on the receiver. Returns `None` if it has none that works.
+    pub(super) async fn existing(
         ctx: &'a Context,
-        id: InstanceId,
+        group: &'a Together,
         member: &'a OtherMember,
         progress: &Progress,
     ) -> Result<Option<Self>> {
-        let read = async || ctx.db.read_local(|tx| scope::by_id(tx, id)).await;
-        let scope = read().await?;
-        require_no_remains(&scope, member)?;
-        if !scope.replicas.iter().any(|one| one.node == member.id && one.complete().is_some()) {
+        let id = group.first();
+        let replica = ctx.db.read_local(|tx| replicas::get(tx, id, member.id)).await?;
+        if replica.as_ref().and_then(Replica::complete).is_none() {
             return Ok(None);
         }
 
         let _locked =
             progress.unless_cancelled(ctx.jobs.lock([replica_lock(id, member.id)])).await?;
-        let scopes = [read().await?];
-        let updated = Round::new(ctx, &[id], member, Occasion::Regular).run(&scopes).boxed().await;
+        let scopes = [ctx.db.read_local(|tx| scope::by_id(tx, id)).await?];
+        let round = Round::new(ctx, &group.ids, member, Occasion::Regular);
+        let updated = round.run(&scopes).boxed().await;
         progress.check_cancelled()?;
 
         // A replica that lacks extended attributes has an error after a successful round.
         let replica = ctx.db.read(|tx| replicas::get(tx, id, member.id)).await?;
         let works = updated.is_ok() && replica.is_some_and(|one| one.error.is_empty());
-        Ok(works.then_some(Self { ctx, id, member, mirrored: None, _locked }))
+        Ok(works.then_some(Self { ctx, group, member, mirrored: None, _locked }))
     }
 
-    /// Brings a replica on the receiver in sync with a running machine. If the machine does not need that replica, it is
-    /// deleted after the move like any other.
-    pub(super) async fn mirror(
+    /// Creates or updates the replicas on the receiver. Those that the instances do not need are deleted after the move
+    /// like any other.
+    pub(super) async fn create(
         ctx: &'a Context,
-        id: InstanceId,
+        group: &'a Together,
         member: &'a OtherMember,
+        occasion: Occasion,
         progress: &Progress,
     ) -> Result<Self> {
-        let locks = [live_move_lock(id), replica_lock(id, member.id)];
+        let mut locks = replica_locks(&group.ids, member.id);
+        locks.extend(group.ids.iter().copied().map(live_move_lock));
         let _locked = progress.unless_cancelled(ctx.jobs.lock(locks)).await?;
 
-        let outcome = fill(ctx, &[id], member, Occasion::LiveMove, progress).await?;
-        Ok(Self { ctx, id, member, mirrored: Some(outcome.point), _locked })
+        let outcome = Box::pin(fill(ctx, &group.ids, member, occasion, progress)).await?;
+        let mirrored = (occasion == Occasion::LiveMove).then_some(outcome.point);
+        Ok(Self { ctx, group, member, mirrored, _locked })
     }
 
     pub(super) fn is_mirrored(&self) -> bool {
         self.mirrored.is_some()
     }
 
-    /// Returns whether the replica has exactly the data that the move would send. The caller has locked the instance.
-    pub(super) async fn suits(&self, new: &Move) -> Result<bool> {
-        let Scope { volumes, .. } = self.ctx.db.read(|tx| scope::by_id(tx, self.id)).await?;
-        let [root, customs @ ..] = &volumes[..] else { return Ok(false) };
-        let moves_all =
-            customs.iter().map(|one| one.id).eq(new.volumes.iter().map(|one| one.original));
-        Ok(moves_all && root.pool == new.pool && new.has_snapshots && new.overrides.is_empty())
+    /// Returns whether the replicas have exactly the data that the move would send. The caller has locked the instances.
+    pub(super) async fn suits(&self, legs: &[Leg]) -> Result<bool> {
+        let scopes = self.ctx.db.read(|tx| scope::with_group(tx, self.group.first())).await?;
+
+        let suits = |(scope, Leg { new, .. }): (&Scope, &Leg)| {
+            let [root, customs @ ..] = &scope.volumes[..] else { return false };
+            let moved = new.volumes.iter().map(|one| one.original);
+            new.keeps_data(&root.pool) && customs.iter().map(|one| one.id).eq(moved)
+        };
+        Ok(scopes.len() == legs.len() && scopes.iter().zip(legs).all(suits))
     }
 
-    /// Stops the locked instance, sends its last changes, and returns their point. A mirrored machine keeps running.
+    /// Stops the locked instances, sends their last changes, and returns their point. A mirrored machine keeps running.
     pub(super) async fn finish(&self) -> Result<PointId> {
-        let Self { ctx, id, member, .. } = *self;
+        let Self { ctx, group, member, .. } = *self;
         if let Some(point) = self.mirrored {
             return Ok(point);
         }
 
-        state::stop_in_time(ctx, id).await?;
-        ctx.runtime.close_files(id).await;
-        last_round(ctx, &[id], member).await
+        stop_group(ctx, group).await?;
+        let scopes = ctx.db.read(|tx| scope::with_group(tx, group.first())).await?;
+        Ok(Round::new(ctx, &group.ids, member, Occasion::Last).run(&scopes).boxed().await?.point)
     }
 }
 
 /// Brings the locked replicas of a group on a member up to date, and adds those that are missing.
-pub(super) async fn fill(
+async fn fill(
     ctx: &Context,
     ids: &[InstanceId],
     member: &OtherMember,
@@ -138,22 +152,12 @@ pub(super) async fn fill(
     outcome
 }
 
-/// Sends the last changes of a locked and stopped group, and returns their point.
-pub(super) async fn last_round(
-    ctx: &Context,
-    ids: &[InstanceId],
-    member: &OtherMember,
-) -> Result<PointId> {
-    let scopes = ctx.db.read(|tx| scope::with_group(tx, ids[0])).await?;
-    Ok(Round::new(ctx, ids, member, Occasion::Last).run(&scopes).boxed().await?.point)
-}
-
 /// A moving instance whose volumes are created from the replica on this member.
 pub(super) struct Arrival<'a> {
     pub(super) place: MovingData,
     /// The point that the replica must have.
     pub(super) point: PointId,
-    pub(super) original: &'a Original<Saved>,
+    pub(super) instance: InstanceId,
     pub(super) claim: &'a Claim,
     pub(super) companions: &'a [Arriving],
 }
@@ -161,8 +165,7 @@ pub(super) struct Arrival<'a> {
 impl Arrival<'_> {
     /// Creates the claimed volumes, and returns the positions in their tails.
     pub(super) async fn activate(self, ctx: &Context, job: &mut Job) -> Result<Vec<Replay>> {
-        let Self { place, point, original, claim, companions } = self;
-        let id = original.row.id.instance();
+        let Self { place, point, instance: id, claim, companions } = self;
         let node = ctx.node.id();
         let _locked = ctx.jobs.lock([replica_lock(id, node)]).await;
         let read = ctx.db.read(|tx| {
@@ -181,11 +184,6 @@ impl Arrival<'_> {
             if has_snapshots { Ok((all, replica)) } else { Err(outdated()) }
         });
         let (activations, replica) = read.await?;
-        original.fetch_backups(ctx).await?;
-
-        for companion in companions {
-            companion.original.fetch_backups(ctx).await?;
-        }
 
         holder::settle(ctx, &replica).await?;
         if let Some(loss) = attributes::lost(ctx, &replica).await? {

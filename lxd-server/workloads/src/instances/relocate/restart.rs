@@ -1,7 +1,7 @@
-//! Starting an instance that was stopped for a move, at its old or its new place.
+//! Stopping the instances of a move, and starting them again at their old or their new place.
 
 use crate::data::pause;
-use crate::instances::state;
+use crate::instances::{dependencies, state};
 use base::id::InstanceId;
 use base::limits;
 use host::instance::Control;
@@ -12,6 +12,7 @@ use lxd_member::jobs::Undo;
 use lxd_member::peers::reconnect::perform;
 use lxd_member::peers::{Method, lookup};
 use lxd_resources::model::locks::{instance_lock, place_lock};
+use lxd_resources::model::placement::Together;
 use lxd_resources::model::projects;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -46,6 +47,16 @@ impl Undo for StartMoved {
             Ok(()) => Ok(()),
         }
     }
+}
+
+/// Stops the locked instances of a group for their last changes.
+pub(super) async fn stop_group(ctx: &Context, group: &Together) -> Result<()> {
+    let instances = ctx.db.read_local(|tx| group.expand(tx)).await?;
+    for id in dependencies::stop_sequence(instances) {
+        state::stop_in_time(ctx, id).await?;
+        ctx.runtime.close_files(id).await;
+    }
+    Ok(())
 }
 
 /// Starts an instance that has moved or not, unless it is running.

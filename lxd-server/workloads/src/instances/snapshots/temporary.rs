@@ -10,6 +10,7 @@ use lxd_member::context::Context;
 use lxd_member::db::tables::instances::Instance;
 use lxd_member::db::tables::snapshots::TakenBy;
 use lxd_member::error::Result;
+use lxd_member::operations::{Notes, Progress};
 use lxd_member::peers::lookup;
 use lxd_resources::model::expand;
 use serde::{Deserialize, Serialize};
@@ -29,13 +30,29 @@ pub enum TemporarySnapshot {
 }
 
 impl TemporarySnapshot {
-    /// Returns a name that no other snapshot has.
-    pub(in crate::instances) fn new_name() -> String {
-        format!("copy-{}", TemporaryId::random())
+    /// Takes a snapshot of an instance of any member with its volumes, and returns its name.
+    pub(in crate::instances) async fn begin(ctx: &Context, row: &Instance) -> Result<String> {
+        let name = format!("copy-{}", TemporaryId::random());
+        let request = Self::Take { name: name.clone(), volumes: Selection::All };
+        request.send(ctx, row).await.map(|()| name)
+    }
+
+    /// Deletes the snapshot, or warns the client. The instance must not be locked.
+    pub(in crate::instances) async fn end(
+        ctx: &Context,
+        row: &Instance,
+        name: String,
+        progress: &Progress,
+    ) {
+        let text = format!("Snapshot \"{name}\" of the original remains until it expires");
+        let request = Self::Delete { name };
+        if let Err(error) = request.send(ctx, row).await {
+            Notes::new(progress).add(error.prefix(text).message);
+        }
     }
 
     /// Lets the owner of an instance serve the request.
-    pub(in crate::instances) async fn send(self, ctx: &Context, row: &Instance) -> Result<()> {
+    async fn send(self, ctx: &Context, row: &Instance) -> Result<()> {
         if row.node == ctx.node.id() {
             return Box::pin(self.serve(ctx, row.id)).await;
         }

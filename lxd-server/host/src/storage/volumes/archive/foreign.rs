@@ -1,21 +1,27 @@
-//! The checks of volumes that another cluster sends. They are those of backups: only tar creates files, every entry is
-//! counted before, and nested subvolumes become directories.
+//! The checks of volumes that another cluster sends. They are those of backups: every entry is counted before it is
+//! created, and nested subvolumes become directories.
 
 use std::fs;
 use std::path::Path;
 
+use base::limits::TREE_DEPTH_MAX;
 use tokio::io::{AsyncRead, AsyncWriteExt};
 
 use super::machine;
 use crate::image::{self, Room};
 use crate::storage::managed::contents;
+use crate::storage::volumes::changes::section::{Action, Change};
 use crate::storage::volumes::frames::Reader;
 use crate::storage::volumes::{Claim, Quota, Volume, block, close, dir, quota};
-use crate::storage::{Error, Pool, blocking};
+use crate::storage::{Error, Pool, blocking, descriptions};
 use crate::tar;
 
 /// Bytes between the stream and the reader of a tarball.
 const BUFFER_BYTES: usize = 512 << 10;
+/// The usual bytes of a change's path and attributes. Further ones count as data.
+const DESCRIPTION_BYTES: usize = 2048;
+/// The least space that a write within a file can occupy, in bytes.
+const PAGE_BYTES: usize = 4096;
 
 /// The sizes that the volume and each of its snapshots may have.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -26,6 +32,7 @@ pub struct Limits {
 }
 
 /// The state of the checks during one transfer.
+#[derive(Clone)]
 pub(crate) struct Guard {
     limits: Limits,
     is_instance: bool,
@@ -34,7 +41,7 @@ pub(crate) struct Guard {
     /// The room of the present part before anything has arrived.
     empty: Room,
     /// The rooms of the present part and of the pool.
-    pub(crate) rooms: [Room; 2],
+    rooms: [Room; 2],
 }
 
 impl Guard {
@@ -58,7 +65,27 @@ impl Guard {
         self.rooms[0] = self.empty;
     }
 
-    /// Extracts the next tarball of a stream into a volume that contains no links.
+    /// Counts a change of a section, and returns whether it is to be applied.
+    pub(crate) fn admit(&mut self, Change { path, action, data }: &Change) -> Result<bool, Error> {
+        // The depth counts the top directory, and the name in the deepest one.
+        if Path::new(path).components().nth(TREE_DEPTH_MAX + 1).is_some() {
+            return Err(image::Error::Damaged.into());
+        }
+
+        let described = postcard::to_stdvec(&(path, action)).map_err(|_| Error::Interrupted)?;
+        let written = match action {
+            Action::Block { offset: 1.. } if !data.is_empty() => data.len().max(PAGE_BYTES),
+            _ => data.len(),
+        };
+        let bytes = written + described.len().saturating_sub(DESCRIPTION_BYTES);
+        Room::take(&mut self.rooms, action.creates_entry().into(), bytes as u64)?;
+
+        // The check of the previous part has deleted the description of the instance.
+        let is_description = self.is_instance && descriptions::is_in_tree(path);
+        Ok(!(is_description && matches!(action, Action::Expect(_))))
+    }
+
+    /// Extracts the next tarball of a stream into an empty volume.
     pub(crate) async fn extract(
         &mut self,
         root: &Path,
@@ -86,12 +113,18 @@ impl Guard {
         if is_complete { Ok(()) } else { Err(image::Error::Damaged.into()) }
     }
 
-    /// Checks a complete part, including the files that it shares with the one before, and returns its size in bytes.
-    pub(crate) async fn check(&mut self, root: &Path) -> Result<u64, Error> {
-        let root = contents(root);
-        let bytes = dir::count_bytes(&root).await?;
+    /// Checks and returns the bytes of a part after a section, including the files that it had before.
+    pub(crate) async fn check_size(&mut self, root: &Path) -> Result<u64, Error> {
+        let bytes = dir::count_bytes(&contents(root)).await?;
         Room::take(&mut [self.empty], 0, bytes)?;
         self.rooms[0] = self.empty;
+        Ok(bytes)
+    }
+
+    /// Checks a complete part, and returns its size in bytes.
+    pub(crate) async fn check(&mut self, root: &Path) -> Result<u64, Error> {
+        let bytes = self.check_size(root).await?;
+        let root = contents(root);
         if let Some(limit) = self.limits.block_bytes.filter(|_| !self.is_instance) {
             let file = fs::symlink_metadata(root.join(block::FILE)).ok();
             let size = file.filter(fs::Metadata::is_file).map_or(0, |file| file.len());

@@ -11,15 +11,14 @@ use crate::storage::volumes::moment::Moment;
 use crate::storage::volumes::nested;
 use crate::tar;
 
-/// Sends a volume as one section, except for some files.
+/// Sends a volume as one section.
 pub(crate) async fn send(
     moment: &Moment,
-    except: &[&str],
     frames: &mut Writer<impl AsyncWrite + Unpin>,
 ) -> Result<(), Error> {
     nested::send(&moment.driver, &moment.path, frames).await?;
 
-    let program = tar::send(&moment.path, except.iter().copied());
+    let program = tar::send(&moment.path);
     let is_in_use = moment.activity.is_in_use();
     match frames.send_output(program).await {
         // The next round sends those files again.
@@ -30,7 +29,7 @@ pub(crate) async fn send(
     frames.end().await
 }
 
-/// Extracts the next section into a volume that only contains directories and regular files.
+/// Extracts the next section into an empty volume.
 pub(crate) async fn receive(
     driver: &Kind,
     root: &Path,

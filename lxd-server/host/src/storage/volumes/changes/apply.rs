@@ -35,9 +35,20 @@ struct Place {
 /// change.
 pub(crate) fn section(
     tree: &Tree,
+    shared: Shared,
+    incomplete: Incomplete,
+    from: &mut dyn Read,
+) -> Result<Incomplete, Error> {
+    admitted_changes(tree, shared, incomplete, from, &mut |_| Ok(true))
+}
+
+/// Like [`section`], but skips the changes that `admit` does not want, and ends with its errors.
+pub(crate) fn admitted_changes(
+    tree: &Tree,
     mut shared: Shared,
     mut incomplete: Incomplete,
     from: &mut dyn Read,
+    admit: &mut dyn FnMut(&Change) -> Result<bool, Error>,
 ) -> Result<Incomplete, Error> {
     if tree.has_subvolumes {
         subvolume::unlock(&tree.path).map_err(Error::host("update", &tree.path))?;
@@ -45,10 +56,16 @@ pub(crate) fn section(
 
     let mut selected = None;
     while let Some(change) = section::read(from).map_err(|_| Error::Interrupted)? {
+        if !admit(&change)? {
+            continue;
+        }
+
         let failed = |error| tree.failed("update", &change.path, error);
         if let Action::Expect(expected) = change.action {
             check(tree, &change.path, expected)?;
-            shared.separate(tree, &change.path).map_err(failed)?;
+        }
+        if let Some(path) = change.modified() {
+            shared.separate(tree, path).map_err(failed)?;
         }
         apply(tree, &change, &mut selected, &mut incomplete).map_err(failed)?;
     }

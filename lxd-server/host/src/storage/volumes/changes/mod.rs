@@ -7,6 +7,7 @@ pub(super) mod apply;
 pub(super) mod blocks;
 pub(super) mod btrfs;
 mod digests;
+pub(super) mod efforts;
 pub(super) mod incomplete;
 pub(super) mod manifest;
 pub(super) mod pass;

@@ -26,8 +26,7 @@ pub(crate) struct Change {
 /// The kind of a change. Actions that create something first delete the present entry.
 #[derive(Serialize, Deserialize)]
 pub(crate) enum Action {
-    /// Checks that the base has a file or directory. It precedes the first change of each, so the receiver also
-    /// separates a shared file then.
+    /// Checks that the base has a file or directory. It precedes the first change of each.
     Expect(Expected),
     Remove,
     Directory,
@@ -63,7 +62,24 @@ pub(crate) enum Expected {
     File { size: u64 },
 }
 
+impl Change {
+    /// Returns the path of the present inode that the change modifies, if there is one.
+    pub(super) fn modified(&self) -> Option<&OsStr> {
+        match &self.action {
+            Action::Link { original } => Some(original),
+            Action::Expect(_) | Action::Block { .. } => None,
+            action if action.deletes_entry() => None,
+            _ => Some(&self.path),
+        }
+    }
+}
+
 impl Action {
+    /// Returns whether the action creates an entry.
+    pub(crate) fn creates_entry(&self) -> bool {
+        self.deletes_entry() && !matches!(self, Self::Remove)
+    }
+
     /// Returns whether the action deletes or replaces the entry at its path.
     pub(super) fn deletes_entry(&self) -> bool {
         matches!(

@@ -11,6 +11,7 @@ use tokio::io::AsyncWrite;
 
 use super::{Format, Part, Store, exists, native, zfs};
 use crate::storage::managed::contents;
+use crate::storage::volumes::changes::efforts::Efforts;
 use crate::storage::volumes::changes::manifest::Manifest;
 use crate::storage::volumes::changes::{btrfs, pass, quiet};
 use crate::storage::volumes::moment::{Moment, Reading};
@@ -18,11 +19,6 @@ use crate::storage::volumes::tree::Tree;
 use crate::storage::volumes::tree::version::{Activity, Horizon, is_in_memory};
 use crate::storage::volumes::{ChangedRanges, Volume, bridge, flush, nested, snapshot_path};
 use crate::storage::{Error, blocking, driver};
-
-/// The most passes over a volume before it is paused.
-const LIVE_PASSES_MAX: usize = 3;
-/// The bytes that a pass can read so quickly that another one would not shorten the pause.
-const SMALL_EFFORT: u64 = 16 << 20;
 
 /// The data of a point.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -47,8 +43,7 @@ pub struct Capture {
     is_snapshot: bool,
     has_nested: bool,
     manifest: Manifest,
-    /// The bytes that each live pass has read.
-    efforts: Vec<u64>,
+    efforts: Efforts,
     /// The time up to which all changes of the source were written back.
     written: Horizon,
     /// The ranges that were reported for the next section.
@@ -150,7 +145,7 @@ impl Store {
             path,
             is_snapshot,
             has_nested,
-            efforts: Vec::new(),
+            efforts: Efforts::default(),
             written: Horizon::NONE,
             ranges: ChangedRanges::default(),
             skipped: HashSet::new(),
@@ -200,14 +195,8 @@ impl Capture {
 
     /// Announces a section with the files of the volume in use, if that is likely to shorten the pause.
     pub fn next_live(&mut self) -> Option<Part> {
-        let is_worthwhile = match self.efforts[..] {
-            [] => true,
-            [last] => last > SMALL_EFFORT,
-            [.., former, last] => last > SMALL_EFFORT && last < former / 2,
-        };
-
         let is_possible = matches!(self.state, State::Open) && self.is_live();
-        (is_possible && is_worthwhile && self.efforts.len() < LIVE_PASSES_MAX).then_some(self.part)
+        (is_possible && self.efforts.suggest_another()).then_some(self.part)
     }
 
     /// Makes [`Self::fix`] leave out the directories in which the live passes have found no change.
@@ -243,7 +232,7 @@ impl Capture {
     pub fn reopen(&mut self) {
         if matches!(self.state, State::Sent) && self.is_live() {
             self.state = State::Open;
-            self.efforts.clear();
+            self.efforts = Efforts::default();
             self.skipped.clear();
         }
     }
@@ -312,7 +301,7 @@ impl Capture {
                 let activity = Activity::InUse(blocking(|| Ok(Horizon::after_tick())).await?);
                 let moment = self.capture(self.store.temporary(self.part.point), activity).await?;
                 let effort = self.send_pass(moment.open().await?, to).await?;
-                self.efforts.push(effort);
+                self.efforts.add(effort);
                 next = State::Open;
             }
             State::Still(reading) => {

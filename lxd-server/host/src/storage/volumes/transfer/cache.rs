@@ -7,11 +7,8 @@ use std::fs;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-use serde::{Deserialize, Serialize};
-
 use crate::storage::volumes::Volume;
 use crate::storage::volumes::changes::manifest::Manifest;
-use crate::storage::volumes::legacy::checksums::Versioned;
 use crate::storage::volumes::tree::Tree;
 use crate::storage::volumes::tree::listing::Listing;
 use crate::storage::volumes::tree::version::{Horizon, has_lasting_versions};
@@ -32,13 +29,6 @@ struct Paths {
     volume: PathBuf,
 }
 
-/// The files of a volume in its last refresh of each format.
-#[derive(Default, Serialize, Deserialize)]
-pub(crate) struct Cached {
-    pub(crate) manifest: Manifest,
-    pub(crate) checksums: Versioned,
-}
-
 impl Cache {
     pub(crate) fn of(pool: &Pool, volume: &Volume) -> Self {
         let root = pool.path();
@@ -46,12 +36,12 @@ impl Cache {
     }
 
     /// Reads the contents, which are empty if the cache is missing or damaged.
-    pub(crate) fn load(&self) -> Cached {
+    pub(crate) fn load(&self) -> Manifest {
         self.file().and_then(read).unwrap_or_default()
     }
 
     /// Replaces the contents. A failure only makes the next refresh slower.
-    pub(crate) fn save(&self, cached: &Cached) {
+    pub(crate) fn save(&self, cached: &Manifest) {
         if let Some(Err(error)) = self.file().map(|file| write(file, cached)) {
             tracing::warn!(%error, "The next refresh reads all files again");
             self.delete();
@@ -73,8 +63,7 @@ impl Cache {
             }
         }
 
-        cached.manifest.map_versions(|old| renewed.get(&old).copied());
-        cached.checksums.map_versions(|old| renewed.get(&old).copied());
+        cached.map_versions(|old| renewed.get(&old).copied());
         self.save(&cached);
     }
 
@@ -92,14 +81,14 @@ impl Cache {
     }
 }
 
-fn read(file: &Path) -> Option<Cached> {
+fn read(file: &Path) -> Option<Manifest> {
     let bytes = fs::read(file).ok()?;
     let (hash, data) = bytes.split_first_chunk()?;
 
     if *hash == blake3::derive_key(FORMAT, data) { postcard::from_bytes(data).ok() } else { None }
 }
 
-fn write(file: &Path, cached: &Cached) -> Result<(), Error> {
+fn write(file: &Path, cached: &Manifest) -> Result<(), Error> {
     let folders = Vec::from_iter(file.ancestors().skip(1).take(2));
     folders.into_iter().rev().try_for_each(|folder| dir::make(folder, 0o700))?;
 

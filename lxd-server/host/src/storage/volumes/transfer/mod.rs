@@ -7,6 +7,8 @@ pub(super) mod linked;
 pub(super) mod receive;
 pub(super) mod rounds;
 pub(super) mod send;
+#[cfg(test)]
+mod tests;
 
 use std::path::PathBuf;
 
@@ -15,23 +17,24 @@ use serde::{Deserialize, Serialize};
 use shared_api::config::pool::capabilities;
 
 use super::changes::manifest::Manifest;
-use super::legacy::checksums::Checksums;
 use super::unfinished;
 use crate::storage::{Pool, btrfs};
+
+/// The frame that begins a pass in [`Format::Files`].
+const PASS: &[u8] = b"pass";
 
 /// The format of the volumes in a stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Format {
-    /// Whole volumes as tarballs, for all pools.
+    /// Whole volumes as tarballs. Only members of 0.5 request them.
     Tar,
     /// The changed files and blocks since the volume before, for all pools.
     ///
-    /// Each volume has a frame with its position in the transfer, and then a section. If the volume has too many files to
-    /// compare them, that section is empty, and a tarball follows.
+    /// Each volume has a frame with its position in the transfer, and then a section. If there is nothing to compare it
+    /// with, or it has too many files for that, the section is empty, and a tarball follows. A volume in use can begin with
+    /// *passes*, each of which is a mark and a section.
     Files,
-    /// The predecessor of [`Self::Files`], for earlier releases and other clusters.
-    Patches,
     /// Btrfs subvolumes that contain no others.
     Subvolumes,
     /// Btrfs subvolumes, of which all but the first contain only the changes since the one before.
@@ -44,13 +47,9 @@ pub enum Format {
 /// The receiver's description of the files that it has before a transfer. By default, it has none.
 #[derive(Default, Serialize, Deserialize)]
 pub struct Base {
-    /// The files for [`Format::Files`].
     manifest: Option<Manifest>,
     /// Whether the receiver has directories in the place of nested subvolumes.
     lacks_subvolumes: bool,
-    /// The files for [`Format::Patches`].
-    #[serde(skip)]
-    checksums: Checksums,
 }
 
 impl Format {
@@ -62,7 +61,7 @@ impl Format {
     /// Returns the best format for a whole volume from a pool with this driver.
     pub fn between(source: &str, target: &Pool) -> Self {
         if !capabilities(source).has_subvolumes || !target.capabilities().has_subvolumes {
-            return Self::Tar;
+            return Self::Files;
         }
 
         // The tools only find the volume before in a whole file system.
@@ -73,24 +72,20 @@ impl Format {
 impl Base {
     /// Returns whether there are no files to compare with.
     pub fn is_empty(&self) -> bool {
-        self.manifest.is_none() && self.checksums.is_empty()
+        self.manifest.is_none()
     }
 
-    /// Returns the description as the sender of a format expects it. It is incomplete if its digests cannot be read.
-    pub fn encode(&self, format: Format) -> Vec<u8> {
-        let encoded = match format {
-            Format::Files => postcard::to_stdvec(self),
-            _ => postcard::to_stdvec(&self.checksums),
-        };
-        encoded.unwrap_or_default()
+    /// Returns the description for the sender. It is incomplete if its digests cannot be read.
+    pub fn encode(&self) -> Vec<u8> {
+        postcard::to_stdvec(self).unwrap_or_default()
     }
 
     /// Parses the result of [`Self::encode`]. Returns `None` if it is incomplete.
-    pub fn decode(format: Format, bytes: &[u8]) -> Option<Self> {
-        match format {
-            Format::Files => postcard::from_bytes(bytes).ok(),
-            _ => Some(Self { checksums: postcard::from_bytes(bytes).ok()?, ..Self::default() }),
-        }
+    pub fn decode(bytes: &[u8]) -> Option<Self> {
+        let base: Self = postcard::from_bytes(bytes).ok()?;
+
+        // Versions from another cluster could make the sender's cache describe files that it has never read.
+        Some(Self { manifest: base.manifest.map(Manifest::for_sender), ..base })
     }
 }
 

@@ -1,7 +1,7 @@
 //! The receiver's side of a stream.
 
-use std::io;
 use std::path::{Path, PathBuf};
+use std::{io, mem};
 
 use base::id::TemporaryId;
 use base::limits;
@@ -9,16 +9,15 @@ use tokio::io::AsyncRead;
 
 use super::cache::Cache;
 use super::linked::{Linked, links_files};
-use super::{Base, Format, copy_path};
+use super::{Base, Format, PASS, copy_path};
 use crate::programs;
 use crate::storage::driver::{self, Kind};
 use crate::storage::volumes::archive::foreign::{Guard, Limits};
 use crate::storage::volumes::archive::tarball;
 use crate::storage::volumes::changes::incomplete::Incomplete;
+use crate::storage::volumes::changes::section::Change;
 use crate::storage::volumes::changes::{apply, btrfs};
 use crate::storage::volumes::frames::Reader;
-use crate::storage::volumes::legacy::checksums::Checksums;
-use crate::storage::volumes::legacy::{kept, patch};
 use crate::storage::volumes::moment::{Moment, Reading};
 use crate::storage::volumes::tree::Tree;
 use crate::storage::volumes::tree::shared::Shared;
@@ -40,6 +39,18 @@ pub struct Incoming<'a> {
     linked: Option<Linked>,
     /// The volumes that were begun in [`Format::Files`].
     position: u32,
+    /// The origin of the files in the present volume.
+    filling: Filling,
+}
+
+/// The files of a volume that is being received.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Filling {
+    Empty,
+    /// The sender knows them, so it can send their changes.
+    Described,
+    /// They come from a tarball, and can only be replaced by another one.
+    Extracted,
 }
 
 impl<'a> Incoming<'a> {
@@ -55,42 +66,45 @@ impl<'a> Incoming<'a> {
             guard: None,
             linked: None,
             position: 0,
+            filling: Filling::Empty,
         })
     }
 
-    /// Like [`Self::new`], for a sender that is not trusted. `format` is [`Format::Tar`] or [`Format::Patches`].
-    pub async fn foreign(
-        pool: &'a Pool,
-        claim: &'a Claim,
-        format: Format,
-        limits: Limits,
-    ) -> Result<Self, Error> {
-        assert!(matches!(format, Format::Tar | Format::Patches), "only tarballs are checked");
+    /// Like [`Self::new`] with [`Format::Files`], for a sender that is not trusted.
+    pub async fn foreign(pool: &'a Pool, claim: &'a Claim, limits: Limits) -> Result<Self, Error> {
         let guard = Some(Guard::new(pool, claim, limits).await?);
-        Ok(Self { guard, ..Self::new(pool, claim, format)? })
+        Ok(Self { guard, ..Self::new(pool, claim, Format::Files)? })
     }
 
-    /// Makes the present files of the volume the base of [`Format::Files`] or [`Format::Patches`], and describes them for
-    /// the sender. The volume itself does not change. If [`links_files`] applies, it must not be in use.
+    /// Makes the present files of the volume the base of [`Format::Files`], and describes them for the sender. The volume
+    /// itself does not change. If [`links_files`] applies, it must not be in use.
     pub async fn reuse(&mut self, id: TemporaryId) -> Result<Base, Error> {
         let path = copy_path(self.pool, id, 0);
         self.copies.push(path.clone());
         let horizon = Box::pin(self.copy_present_files(&path)).await?;
+        self.filling = Filling::Described;
 
         let moment = Moment::in_place(self.pool, &path, Activity::Still(horizon))?;
-        let reading = moment.open().await?;
-        let cache = Cache::of(self.pool, self.claim.volume_name());
-        let format = self.format;
-
-        match blocking(move || describe(&reading, format, &cache)).await {
-            Ok(base) => Ok(base),
-            Err(_) if programs::cancellation().is_cancelled() => Err(Error::Interrupted),
-            // A refresh must also replace a copy that is damaged, or too large for a comparison.
-            Err(error) => {
-                tracing::info!(%error, "The refresh sends all files");
-                self.clear(&path).await.map(|()| Base::default())
-            }
+        let mut reading = moment.open().await?;
+        let is_foreign = self.guard.is_some();
+        if is_foreign {
+            nested::unlock(&self.driver, &path).await?;
+            reading.ignore_subvolumes();
         }
+        let cache = Cache::of(self.pool, self.claim.volume_name());
+
+        // A refresh must also replace a copy that is damaged, or too large for a comparison.
+        match blocking(move || describe(&reading, &cache)).await {
+            Ok(base) if is_foreign && base.encode().len() as u64 > limits::CHECKSUMS_BYTES_MAX => {
+                tracing::info!(
+                    "The refresh sends all files, because their checksums are too large"
+                );
+            }
+            Ok(base) => return Ok(base),
+            Err(_) if programs::cancellation().is_cancelled() => return Err(Error::Interrupted),
+            Err(error) => tracing::info!(%error, "The refresh sends all files"),
+        }
+        self.clear(&path).await.map(|()| Base::default())
     }
 
     /// Receives the volume and its snapshots in the order in which they are sent. `parts` contains the names of the
@@ -126,13 +140,13 @@ impl<'a> Incoming<'a> {
                     self.driver.create_volume(&path).await?;
                     self.extract(&path, &mut frames).await?;
                 }
-                Format::Files | Format::Patches => {
+                Format::Files => {
                     match &before {
                         _ if is_reused => {}
                         Some(before) => self.driver.copy_volume(before, &path).await?,
                         None => self.driver.create_volume(&path).await?,
                     }
-                    self.apply_changes(&path, &mut frames).await?;
+                    Box::pin(self.apply_files(&path, &mut frames)).await?;
                 }
                 Format::Subvolumes | Format::Changes => {
                     btrfs::receive(&pool.path().join(NEW), &mut frames).await?;
@@ -170,13 +184,13 @@ impl<'a> Incoming<'a> {
         from: impl AsyncRead + Unpin,
     ) -> Result<(), Error> {
         let path = self.claim.path(self.pool, None)?;
-        if !matches!(self.format, Format::Files | Format::Tar) {
+        if self.format != Format::Files {
             self.driver.delete_volume(&path).await?;
             return self.receive(&[None], id, from).await;
         }
 
         // The volume changes in place, because a failure discards all of it.
-        self.apply_changes(&path, &mut Reader::new(from)).await?;
+        Box::pin(self.apply_files(&path, &mut Reader::new(from))).await?;
         self.driver.flush_file_system(&path).await
     }
 
@@ -227,38 +241,54 @@ impl<'a> Incoming<'a> {
     }
 
     /// Applies the next part of a stream to its base.
-    async fn apply_changes(
-        &mut self,
-        root: &Path,
-        frames: &mut Reader<impl AsyncRead + Unpin>,
-    ) -> Result<(), Error> {
-        match self.format {
-            Format::Files => Box::pin(self.apply_files(root, frames)).await,
-            _ => Box::pin(self.apply_legacy(root, frames)).await,
-        }
-    }
-
     async fn apply_files(
         &mut self,
         root: &Path,
         frames: &mut Reader<impl AsyncRead + Unpin>,
     ) -> Result<(), Error> {
+        while frames.next_if(|frame| (frame == PASS).then_some(())).await?.is_some() {
+            if !is_empty_section(frames).await? {
+                self.apply_section(root, frames).await?;
+            }
+            if let Some(guard) = &mut self.guard {
+                guard.check_size(root).await?;
+            }
+        }
+
         // The sender never repeats the changes of a round, so none may be missing.
         self.position += 1;
         if frames.next_value().await? != Some(self.position) {
             return Err(Error::Interrupted);
         }
 
-        let is_tarball = frames.next_if(|frame| frame.is_empty().then_some(())).await?.is_some();
-        if is_tarball {
+        if !is_empty_section(frames).await? {
+            return self.apply_section(root, frames).await;
+        }
+        if self.filling != Filling::Empty {
             self.clear(root).await?;
-            return self.extract(root, frames).await;
+        }
+        self.extract(root, frames).await
+    }
+
+    async fn apply_section(
+        &mut self,
+        root: &Path,
+        frames: &mut Reader<impl AsyncRead + Unpin>,
+    ) -> Result<(), Error> {
+        // The directories of a tarball can be too deep for the deletions of a section.
+        if mem::replace(&mut self.filling, Filling::Described) == Filling::Extracted {
+            return Err(Error::NoBase);
         }
 
         let shared = self.find_shared(root).await?;
-        let tree = Tree::open(root, matches!(self.driver, Kind::Btrfs))?;
+        let mut guard = self.guard.clone();
+        let tree = Tree::open(root, matches!(self.driver, Kind::Btrfs) && guard.is_none())?;
         let apply = move |from: &mut dyn io::Read| {
-            apply::section(&tree, shared, Incomplete::default(), from)?.reject()
+            let mut admit =
+                |change: &Change| guard.as_mut().map_or(Ok(true), |guard| guard.admit(change));
+            apply::admitted_changes(&tree, shared, Incomplete::default(), from, &mut admit)?
+                .reject()?;
+            Ok(guard)
         };
         let applied = bridge::consume_frames(frames, apply).await;
 
@@ -266,26 +296,7 @@ impl<'a> Incoming<'a> {
         if let (Err(Error::NoBase), Some(linked)) = (&applied, &self.linked) {
             linked.require_unchanged().await?;
         }
-        applied
-    }
-
-    /// Applies a part in [`Format::Patches`], or a later round in [`Format::Tar`].
-    async fn apply_legacy(
-        &mut self,
-        root: &Path,
-        frames: &mut Reader<impl AsyncRead + Unpin>,
-    ) -> Result<(), Error> {
-        let bytes_max = if self.guard.is_some() { limits::LISTING_BYTES_MAX } else { usize::MAX };
-        nested::unlock(&self.driver, root).await?;
-        kept::receive(root, frames, bytes_max).await?;
-
-        if self.format == Format::Patches {
-            let shared = self.find_shared(root).await?;
-            let rooms = self.guard.as_mut().map(|guard| &mut guard.rooms[..]);
-            patch::receive(root, shared, frames, rooms.unwrap_or_default()).await?;
-        }
-
-        self.extract(root, frames).await
+        applied.map(|guard| self.guard = guard)
     }
 
     /// Returns the files of a copy that may also be in the volume.
@@ -299,17 +310,19 @@ impl<'a> Incoming<'a> {
     }
 
     /// Replaces received data by an empty volume.
-    async fn clear(&self, root: &Path) -> Result<(), Error> {
+    async fn clear(&mut self, root: &Path) -> Result<(), Error> {
+        self.filling = Filling::Empty;
         self.driver.delete_volume(root).await?;
         self.driver.create_volume(root).await
     }
 
-    /// Extracts the next tarball of a stream into a volume that is empty or only has the files to keep.
+    /// Extracts the next tarball of a stream into an empty volume.
     async fn extract(
         &mut self,
         root: &Path,
         frames: &mut Reader<impl AsyncRead + Unpin>,
     ) -> Result<(), Error> {
+        self.filling = Filling::Extracted;
         match &mut self.guard {
             Some(guard) => Box::pin(guard.extract(root, frames)).await,
             None => tarball::receive(&self.driver, root, frames).await,
@@ -317,22 +330,19 @@ impl<'a> Incoming<'a> {
     }
 }
 
-/// Describes the present files for the sender of a format. Only reads those that have changed since the cache. Blocks.
-fn describe(reading: &Reading, format: Format, cache: &Cache) -> Result<Base, Error> {
-    if format != Format::Files {
-        let checksums = Checksums::read(reading, &Checksums::default(), cache)?;
-        return Ok(Base { checksums, ..Base::default() });
-    }
+/// Skips the next section if it has no frames, and returns whether that is so.
+async fn is_empty_section(frames: &mut Reader<impl AsyncRead + Unpin>) -> Result<bool, Error> {
+    Ok(frames.next_if(|frame| frame.is_empty().then_some(())).await?.is_some())
+}
 
-    let mut cached = cache.load();
-    reading.send(&mut cached.manifest, &mut io::sink())?;
-    cache.save(&cached);
+/// Describes the present files for the sender. Only reads those that have changed since the cache. Blocks.
+fn describe(reading: &Reading, cache: &Cache) -> Result<Base, Error> {
+    let mut manifest = cache.load();
+    reading.send(&mut manifest, &mut io::sink())?;
+    cache.save(&manifest);
 
-    Ok(Base {
-        manifest: Some(cached.manifest.for_sender()),
-        lacks_subvolumes: !reading.tree().has_subvolumes,
-        ..Base::default()
-    })
+    let lacks_subvolumes = !reading.tree().has_subvolumes;
+    Ok(Base { manifest: Some(manifest.for_sender()), lacks_subvolumes })
 }
 
 /// Writes new data to disk, moves or copies it to its place, and returns that.

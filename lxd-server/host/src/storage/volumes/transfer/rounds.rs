@@ -7,7 +7,6 @@ use tokio::io::AsyncWrite;
 use super::Format;
 use super::send::{Outgoing, Sender};
 use crate::storage::volumes::frames::Writer;
-use crate::storage::volumes::legacy::rounds::Tarballs;
 use crate::storage::volumes::tree::version::{Activity, Horizon};
 use crate::storage::volumes::{ChangedRanges, Volume, write_back};
 use crate::storage::{Error, Pool};
@@ -28,7 +27,6 @@ pub struct Sent {
     previous: Option<Outgoing>,
     current: Option<Outgoing>,
     sender: Sender,
-    tarballs: Tarballs,
 }
 
 impl Round {
@@ -77,10 +75,7 @@ impl Sent {
             Round::InUse(horizon) => Activity::InUse(horizon),
             Round::Last => Activity::Still(Horizon::NONE),
         };
-        match format {
-            Format::Tar => self.tarballs.send(volume, &mut frames).await,
-            _ => self.sender.send(volume, format, &mut frames).await,
-        }
+        self.sender.send(volume, format, &mut frames).await
     }
 
     /// Deletes temporary copies.

@@ -34,7 +34,7 @@ use crate::storage::Error;
 /// The path of the top directory.
 pub(crate) const TOP: &str = ".";
 /// The size of the longest extended attribute in Linux, and of the longest list of their names.
-pub(crate) const XATTR_BYTES_MAX: usize = 64 << 10;
+const XATTR_BYTES_MAX: usize = 64 << 10;
 
 /// The open top directory of a volume.
 pub(crate) struct Tree {
@@ -246,7 +246,7 @@ impl Attributes {
 }
 
 /// Removes all extended attributes of an entry.
-pub(crate) fn remove_extended(path: &Path) -> io::Result<()> {
+fn remove_extended(path: &Path) -> io::Result<()> {
     extended_names(path)?.iter().try_for_each(|name| Ok(rustix::fs::removexattr(path, name)?))
 }
 

@@ -27,6 +27,10 @@ impl Shared {
     ///
     /// Changing the file in place would save the copy, but a failure halfway would damage the volume.
     pub(crate) fn separate(&mut self, tree: &Tree, path: &OsStr) -> io::Result<()> {
+        if self.0.is_empty() {
+            return Ok(());
+        }
+
         let Some(original) = tree.find(path)? else { return Ok(()) };
         let Some(names) = self.0.remove(&Inode::of(&original.status()?)) else { return Ok(()) };
         let attributes = original.attributes()?;

@@ -19,7 +19,7 @@ use super::{Tree, direct};
 use crate::storage::Error;
 
 /// The nanoseconds of a second.
-pub(crate) const SECOND: i128 = 1_000_000_000;
+const SECOND: i128 = 1_000_000_000;
 /// The nanoseconds by which the timestamps of file systems may lag behind the clock.
 const CLOCK_TICK: i128 = 20_000_000;
 /// The nanoseconds within which a direct write ends. Linux reports a task that waits for longer as hung.

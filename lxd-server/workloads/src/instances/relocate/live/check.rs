@@ -31,8 +31,7 @@ pub async fn check(
         return Err(no_live_migration(row.kind));
     }
 
-    let is_unchanged = new.pool == row.pool && new.has_snapshots && new.overrides.is_empty();
-    let Some(receiver) = receiver.filter(|_| is_unchanged) else {
+    let Some(receiver) = receiver.filter(|_| new.keeps_data(&row.pool)) else {
         return Err(rejected("Its pool, project, configuration and snapshots must stay the same"));
     };
     if pause::is_indefinite(ctx, id) {
