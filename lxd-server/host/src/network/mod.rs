@@ -226,8 +226,7 @@ pub async fn delete(network: &Network, running: Option<Running>) -> Result<(), E
     let plan = Plan::bare(network);
     take_down(&Netlink::open()?, &plan, running.and_then(|running| running.dnsmasq)).await?;
     Attachment { root: &network.root, network: &plan.name }.remove()?;
-    wireguard::remove_unused(&network.root).await?;
-    remove_dir(&plan.dir).await
+    wireguard::without_unused(&network.root, remove_dir(&plan.dir)).await
 }
 
 /// Returns the plan of a network for the present MTU of the interface that carries its tunnel.

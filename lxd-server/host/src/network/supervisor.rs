@@ -57,9 +57,11 @@ impl Networks {
     pub(super) async fn start(&self, network: &Network) -> Result<bool, Error> {
         let mut running = self.running.lock().await;
         let Some(current) = running.get(network.name.as_str()) else {
-            wireguard::release_ports(&network.root).await?;
-            running.insert(network.name.to_string(), super::start(network).await?);
-            return wireguard::remove_unused(&network.root).await.map(|()| false);
+            let start = async {
+                running.insert(network.name.to_string(), super::start(network).await?);
+                Ok(false)
+            };
+            return wireguard::without_unused(&network.root, Box::pin(start)).await;
         };
         let changes = self.watch.lock().await.all();
         if current.verified.as_ref().is_some_and(|(one, at)| one == network && *at == changes) {
@@ -71,12 +73,8 @@ impl Networks {
             let _ = together::restore_rules(&running).await;
         }
         let current = running.get_mut(network.name.as_str()).expect("the networks are locked");
-        let updated = async {
-            wireguard::release_ports(&network.root).await?;
-            let has_changed = super::update(current, network).await?;
-            wireguard::remove_unused(&network.root).await.map(|()| has_changed)
-        };
-        let updated = updated.await;
+        let update = Box::pin(super::update(current, network));
+        let updated = wireguard::without_unused(&network.root, update).await;
         // The failure of an external tunnel is only logged, and its cause can end without a notification.
         let is_certain = updated.is_ok() && current.plan.external_tunnels.is_empty();
         current.verified = is_certain.then(|| (network.clone(), changes));

@@ -4,7 +4,7 @@
 //! are in `wireguard/INTERFACE`, and exist as long as a record names that interface.
 
 use std::fs;
-use std::io::ErrorKind;
+use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
 use parking_lot::Mutex;
@@ -29,6 +29,14 @@ pub struct Attachment<'a> {
     pub network: &'a str,
 }
 
+/// The state of a network's record.
+enum Found {
+    Missing,
+    /// The file names no link, although the network may use one.
+    Damaged,
+    Intact(Record),
+}
+
 struct Record {
     port: u16,
     interface: String,
@@ -41,16 +49,16 @@ impl Attachment<'_> {
     }
 
     /// Returns the keys of the link with a port, if the network is connected to it.
-    pub fn keys(self, port: u16) -> Option<KeyFiles> {
-        let record = Record::read(&self.dir()).filter(|record| record.port == port)?;
-        Some(KeyFiles::of(self.root, &record.interface))
+    pub fn keys(self, port: u16) -> Result<Option<KeyFiles>, Error> {
+        let interface = Record::read(&self.dir())?.interface(port);
+        Ok(interface.map(|interface| KeyFiles::of(self.root, &interface)))
     }
 
     /// Connects the network to the link with a port. Returns the files of the link and its key, which is created if necessary.
     pub fn attach(self, port: u16) -> Result<(KeyFiles, PublicKey), Error> {
         let _turn = TURN.lock();
-        let interface = match Record::read(&self.dir()).filter(|record| record.port == port) {
-            Some(record) => record.interface,
+        let interface = match Record::read(&self.dir())?.interface(port) {
+            Some(interface) => interface,
             None => self.record(port)?,
         };
 
@@ -77,8 +85,8 @@ impl Attachment<'_> {
 
     /// Chooses and records the interface for a port.
     fn record(self, port: u16) -> Result<String, Error> {
-        let interface = match records(self.root)?.find(|record| record.port == port) {
-            Some(other) => other.interface,
+        let interface = match find_link(self.root, port)? {
+            Some(interface) => interface,
             None if self.dir().join(CURRENT).exists() => self.own_interface(),
             None => default_interface(port),
         };
@@ -112,54 +120,84 @@ impl Attachment<'_> {
 }
 
 impl Record {
-    fn read(network_dir: &Path) -> Option<Self> {
-        let text = fs::read_to_string(network_dir.join(RECORD)).ok()?;
-        let (port, interface) = text.trim().split_once(' ')?;
+    fn read(network_dir: &Path) -> Result<Found, Error> {
+        let path = network_dir.join(RECORD);
+        match fs::read(&path) {
+            Ok(bytes) => Ok(Self::parse(&bytes).map_or(Found::Damaged, Found::Intact)),
+            Err(error) if is_missing(&error) => Ok(Found::Missing),
+            Err(error) => Err(Error::host("read", &path)(error)),
+        }
+    }
+
+    fn parse(bytes: &[u8]) -> Option<Self> {
+        let (port, interface) = str::from_utf8(bytes).ok()?.strip_suffix('\n')?.split_once(' ')?;
         Some(Self { port: port.parse().ok()?, interface: interface.to_owned() })
     }
 }
 
-/// Returns whether a network of this host uses the link with a port.
-pub(super) fn has_link(root: &Path, port: u16) -> Result<bool, Error> {
-    Ok(records(root)?.any(|record| record.port == port))
-}
-
-/// Returns the keys of the links that no network uses.
-pub(super) fn unused(root: &Path) -> Result<Vec<KeyFiles>, Error> {
-    let mut unused = Vec::new();
-    for dir in entries(&root.join(KeyFiles::FOLDER))? {
-        let files = KeyFiles { dir };
-        if !is_used(root, &files)? {
-            unused.push(files);
+impl Found {
+    /// Returns the interface if the record names the link with a port.
+    fn interface(self, port: u16) -> Option<String> {
+        match self {
+            Self::Intact(record) if record.port == port => Some(record.interface),
+            _ => None,
         }
     }
-    Ok(unused)
 }
 
-/// Deletes the keys of a link, unless a network has begun to use it.
-pub(super) fn forget(root: &Path, files: &KeyFiles) -> Result<(), Error> {
-    let _turn = TURN.lock();
-    if is_used(root, files)? {
-        return Ok(());
+/// Returns the interface of the link with a port, if a network of this host uses it.
+pub(super) fn find_link(root: &Path, port: u16) -> Result<Option<String>, Error> {
+    for dir in entries(&root.join("networks"))? {
+        if let Some(interface) = Record::read(&dir)?.interface(port) {
+            return Ok(Some(interface));
+        }
     }
-    fs::remove_dir_all(&files.dir).map_err(Error::host("remove", &files.dir))
+    Ok(None)
 }
 
-fn is_used(root: &Path, files: &KeyFiles) -> Result<bool, Error> {
-    Ok(records(root)?.any(|record| record.interface == files.interface()))
+/// Returns the keys of the links that certainly no network uses.
+pub(super) fn unused(root: &Path) -> Result<Vec<KeyFiles>, Error> {
+    let links = entries(&root.join(KeyFiles::FOLDER))?.into_iter().map(|dir| KeyFiles { dir });
+    without_used(root, links.collect())
 }
 
-fn records(root: &Path) -> Result<impl Iterator<Item = Record>, Error> {
-    Ok(entries(&root.join("networks"))?.into_iter().filter_map(|dir| Record::read(&dir)))
+/// Deletes the keys of links, unless a network has begun to use them.
+pub(super) fn forget(root: &Path, links: Vec<KeyFiles>) -> Result<(), Error> {
+    let _turn = TURN.lock();
+    for files in without_used(root, links)? {
+        fs::remove_dir_all(&files.dir).map_err(Error::host("remove", &files.dir))?;
+    }
+    Ok(())
+}
+
+/// Removes the links that a network may use from a list. It only reads records until none remains.
+fn without_used(root: &Path, mut links: Vec<KeyFiles>) -> Result<Vec<KeyFiles>, Error> {
+    let networks = if links.is_empty() { Vec::new() } else { entries(&root.join("networks"))? };
+
+    for dir in networks {
+        match Record::read(&dir) {
+            Ok(Found::Missing) => {}
+            Ok(Found::Intact(record)) => links.retain(|link| link.interface() != record.interface),
+            // The start of that network repairs the record or reports the error, which must not stop the others.
+            Ok(Found::Damaged) | Err(_) => links.clear(),
+        }
+        if links.is_empty() {
+            break;
+        }
+    }
+    Ok(links)
 }
 
 /// Lists a directory, which may be missing.
 fn entries(dir: &Path) -> Result<Vec<PathBuf>, Error> {
-    match fs::read_dir(dir) {
-        Ok(entries) => Ok(entries.flatten().map(|entry| entry.path()).collect()),
-        Err(error) if error.kind() == ErrorKind::NotFound => Ok(Vec::new()),
-        Err(error) => Err(Error::host("read", dir)(error)),
+    match fs::read_dir(dir).and_then(|all| all.map(|entry| Ok(entry?.path())).collect()) {
+        Err(error) if is_missing(&error) => Ok(Vec::new()),
+        listed => listed.map_err(Error::host("read", dir)),
     }
+}
+
+fn is_missing(error: &io::Error) -> bool {
+    matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory)
 }
 
 #[cfg(test)]
@@ -179,13 +217,38 @@ mod tests {
         assert_eq!(unused(root).unwrap(), [KeyFiles::of(root, "lxdwg4791")]);
 
         blue.remove().unwrap();
-        forget(root, &files).unwrap();
-        assert!(!blue.exists() && has_link(root, 4790).unwrap());
+        forget(root, vec![files.clone()]).unwrap();
+        assert!(!blue.exists() && find_link(root, 4790).unwrap().is_some());
         assert_eq!(red.attach(4790).unwrap().1, key);
 
         red.remove().unwrap();
-        forget(root, &files).unwrap();
-        assert!(!files.dir.exists() && !has_link(root, 4790).unwrap());
+        forget(root, vec![files.clone()]).unwrap();
+        assert!(!files.dir.exists() && find_link(root, 4790).unwrap().is_none());
+    }
+
+    #[test]
+    fn a_link_keeps_its_key_while_a_record_is_damaged_or_unreadable() {
+        let folder = tempfile::tempdir().unwrap();
+        let root = folder.path();
+        let blue = Attachment { root, network: "blue" };
+        let (files, key) = blue.attach(4790).unwrap();
+        let record = blue.dir().join(RECORD);
+        let check_kept = || {
+            assert_eq!(unused(root).unwrap(), []);
+            forget(root, vec![files.clone()]).unwrap();
+            assert_eq!(files.current().unwrap(), key);
+        };
+
+        for damaged in [&b""[..], b"4790 lxdwg", b"\xff\n"] {
+            fs::write(&record, damaged).unwrap();
+            check_kept();
+            assert_eq!(blue.attach(4790).unwrap(), (files.clone(), key));
+        }
+
+        fs::remove_file(&record).unwrap();
+        fs::create_dir(&record).unwrap();
+        check_kept();
+        assert!(blue.attach(4790).is_err() && blue.keys(4790).is_err());
     }
 
     #[test]

@@ -157,7 +157,9 @@ pub(super) fn write(dir: &Path, name: &str, line: &str) -> Result<(), Error> {
         // Temporary files have the mode 0600.
         let mut file = tempfile::NamedTempFile::new_in(dir)?;
         writeln!(file, "{line}")?;
-        file.persist(&path)?.sync_all()?;
+        // After a power failure, the name must not lead to an empty file.
+        file.as_file().sync_all()?;
+        file.persist(&path)?;
         sync(dir)
     };
     replace().map_err(Error::host("write", &path))

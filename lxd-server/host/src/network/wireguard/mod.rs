@@ -65,7 +65,7 @@ impl Encryption {
     /// Returns an error if this host can neither use nor create the link with a port. `root` is the daemon's directory.
     pub async fn check_port(root: &Path, port: u16) -> Result<(), Error> {
         Self::check_support().await?;
-        let is_taken = !attachment::has_link(root, port)? && is_bound(port);
+        let is_taken = attachment::find_link(root, port)?.is_none() && is_bound(port);
         if is_taken { Err(Error::TunnelPortInUse(port)) } else { Ok(()) }
     }
 
@@ -161,22 +161,21 @@ pub(super) async fn remove(files: &KeyFiles) -> Result<(), Error> {
     }
 }
 
-/// Removes the interfaces of the links that no network uses, because a tunnel in cleartext may take over the port. Their
-/// keys stay for a rollback. `root` is the daemon's directory.
-pub(super) async fn release_ports(root: &Path) -> Result<(), Error> {
-    for files in attachment::unused(root)? {
-        remove(&files).await?;
+/// Removes the links that no network uses, around a change of a network. `root` is the daemon's directory.
+///
+/// Their interfaces go first, because a tunnel in cleartext may take over the port. Their keys stay for a rollback, until
+/// the change has succeeded.
+pub(super) async fn without_unused<T>(
+    root: &Path,
+    change: impl Future<Output = Result<T, Error>>,
+) -> Result<T, Error> {
+    let unused = attachment::unused(root)?;
+    for files in &unused {
+        remove(files).await?;
     }
-    Ok(())
-}
 
-/// Removes the interfaces and the keys of the links that no network uses. `root` is the daemon's directory.
-pub(super) async fn remove_unused(root: &Path) -> Result<(), Error> {
-    for files in attachment::unused(root)? {
-        remove(&files).await?;
-        attachment::forget(root, &files)?;
-    }
-    Ok(())
+    let result = change.await?;
+    attachment::forget(root, unused).map(|()| result)
 }
 
 /// Removes the addresses of earlier keys from an interface, except for `kept`.

@@ -205,8 +205,8 @@ async fn with_files<T>(
     let locks = Vec::from_iter(names.iter().map(|name| Networks::RULES.lock(name)));
     let _locked = ctx.jobs.lock(locks).await;
 
-    let files =
-        names.iter().find_map(|network| Attachment { root: &ctx.dir, network }.keys(link.port));
+    let keys = |network: &&str| Attachment { root: &ctx.dir, network }.keys(link.port).transpose();
+    let files = names.iter().find_map(keys).transpose().map_err(|error| host_error(&error))?;
     let files = files.ok_or_else(|| Error::conflict("No network of this member uses the link"))?;
     action(&files).map_err(|error| host_error(&error))
 }
