@@ -201,6 +201,8 @@ pub const ARCHIVE_SILENCE: Duration = Duration::from_secs(600);
 pub const PRECOPY_ROUNDS_MAX: u32 = 8;
 /// Duration of a round that is short enough to stop the instance for the next one.
 pub const PRECOPY_ROUND_GOAL: Duration = Duration::from_millis(500);
+/// The list of the files with flags of `chattr` in one volume or snapshot of an export or a stream, in bytes.
+pub const FLAGS_BYTES_MAX: u64 = 256 << 20;
 /// Memory for the list of a volume's files, if its changes are found file by file. It suffices for about five million files.
 pub const TREE_LISTING_BYTES_MAX: usize = 1 << 30;
 /// Levels of directories in such a volume. Deleting a replica needs a descriptor and a stack frame for each.

@@ -2,6 +2,7 @@
 //! snapshot. Each directory of a virtual machine is followed by its raw disk.
 
 mod attached;
+mod flags;
 mod machine;
 pub mod proxmox;
 
@@ -20,10 +21,12 @@ use tokio_util::bytes::Bytes;
 pub use super::tar::Source;
 pub use attached::Rest;
 
+use self::flags::Lists;
 use super::allowance::Allowance;
 use super::image::{Error, check_data_in_root};
 use super::instance::application;
 use super::storage::volumes::block;
+use super::storage::volumes::flagged::Flagged;
 use super::tar::{self, Archive, Reader, Room};
 use base::limits;
 
@@ -71,6 +74,8 @@ pub struct Parts {
     current: String,
     /// Whether the whole archive is the root directory of an instance.
     is_proxmox: bool,
+    /// The flags of the present part.
+    flagged: Flagged,
 }
 
 /// Writes the file `backup` of an empty directory.
@@ -80,7 +85,8 @@ pub async fn write(
     directory: &Path,
     allowance: &Allowance,
 ) -> Result<(), Error> {
-    archive(contents, directory)?.write(&directory.join("backup"), compression, allowance).await?;
+    let archive = archive(contents, directory).await?;
+    archive.write(&directory.join("backup"), compression, allowance).await?;
     for entry in fs::read_dir(directory).map_err(Error::file("read", directory))? {
         let path = entry.map_err(Error::file("read", directory))?.path();
         if path.extension().is_some() {
@@ -97,15 +103,15 @@ pub async fn write_to(
     directory: &Path,
     to: fs::File,
 ) -> Result<(), Error> {
-    archive(contents, directory)?.write_to(to, compression).await
+    archive(contents, directory).await?.write_to(to, compression).await
 }
 
 /// Returns a backup without storing or compressing it. Only its configuration is written to `directory`.
-pub fn stream(
+pub async fn stream(
     contents: &Contents,
     directory: &Path,
 ) -> Result<impl Stream<Item = io::Result<Bytes>> + use<>, Error> {
-    Ok(archive(contents, directory)?.stream())
+    Ok(archive(contents, directory).await?.stream())
 }
 
 /// Reads the index of a backup.
@@ -143,7 +149,8 @@ impl Parts {
         let numbers = numbers.collect();
 
         let is_proxmox = layout == Layout::Instance && proxmox::is_backup(&reader);
-        Ok(Self { reader, layout, root, numbers, current: String::new(), is_proxmox })
+        let flagged = Flagged::default();
+        Ok(Self { reader, layout, root, numbers, current: String::new(), is_proxmox, flagged })
     }
 
     /// Skips to the next wanted part, and returns its position among them. Skipped files count in the rooms.
@@ -159,6 +166,11 @@ impl Parts {
                 break;
             }
 
+            if flags::is_list(name, &self.root) {
+                self.read_flags(rooms).await?;
+                continue;
+            }
+
             // The name of a volume has two components, and that of a snapshot three. Attached ones have two more.
             let name = String::from_utf8_lossy(name).into_owned();
             let components = Vec::from_iter(name.split('/').take(5));
@@ -169,6 +181,7 @@ impl Parts {
                     return number.take().map(Some).ok_or(Error::Scattered(part));
                 }
             }
+            self.flagged = Flagged::default();
             self.reader.skip(rooms).await?;
         }
         Ok(None)
@@ -282,14 +295,15 @@ fn move_up(folder: &Path, volume: &Path, is_kept: fn(&str) -> bool) -> Result<()
     Ok(())
 }
 
-/// Returns an archive with the contents, and writes their configuration to `directory`.
-fn archive(contents: &Contents, directory: &Path) -> Result<Archive, Error> {
+/// Returns an archive with the contents, and writes their configuration and the lists of their flags to `directory`.
+async fn archive(contents: &Contents, directory: &Path) -> Result<Archive, Error> {
     let index = directory.join("index.yaml");
     write_yaml(&index, &contents.index)?;
+    let lists = Lists::write(&contents.volumes, directory).await?;
     let mut archive = Archive::new().add(&index, "backup/index.yaml");
     let mut volumes = contents.volumes.iter();
     if contents.index.kind == CUSTOM {
-        return Ok(add_custom(archive, ROOT, &contents.index, &mut volumes));
+        return Ok(add_custom(archive, ROOT, &contents.index, &mut volumes, &lists));
     }
 
     let snapshots = contents.index.snapshots.iter().map(Some).chain([None]);
@@ -299,6 +313,7 @@ fn archive(contents: &Contents, directory: &Path) -> Result<Archive, Error> {
         let file = directory.join(format!("{number}.yaml"));
         write_yaml(&file, &config(&contents.index, snapshot))?;
         let name = layout.path(ROOT, snapshot.map(String::as_str));
+        archive = lists.add(archive, ROOT, volume);
         archive = archive.without(&volume.join(CONFIG)).add(volume, &name);
         archive = archive.add(&file, &format!("{name}/{CONFIG}"));
         if has_disk {
@@ -307,7 +322,7 @@ fn archive(contents: &Contents, directory: &Path) -> Result<Archive, Error> {
     }
 
     for (number, index) in contents.index.attached.iter().enumerate() {
-        archive = add_custom(archive, &attached::root(number), index, &mut volumes);
+        archive = add_custom(archive, &attached::root(number), index, &mut volumes, &lists);
     }
     Ok(archive)
 }
@@ -318,12 +333,14 @@ fn add_custom(
     root: &str,
     index: &Index,
     directories: &mut slice::Iter<'_, PathBuf>,
+    lists: &Lists,
 ) -> Archive {
     let described = index.config.as_ref().and_then(|config| config.volume.as_ref());
     let is_block = described.is_some_and(|volume| is_disk(&volume.content_type));
 
     let snapshots = index.snapshots.iter().map(|name| Some(name.as_str())).chain([None]);
     for (snapshot, volume) in snapshots.zip(directories) {
+        archive = lists.add(archive, root, volume);
         archive = match is_block {
             true => archive.add(&volume.join(block::FILE), &Layout::Block.path(root, snapshot)),
             false => archive.add(volume, &Layout::Files.path(root, snapshot)),

@@ -99,7 +99,7 @@ impl Files {
         let index = Index { disk_bytes: own.and_then(|path| disk_length(path)), ..index(object)? };
 
         let contents = Contents { index, volumes };
-        let archive = export::stream(&contents, &self.directory.scratch);
+        let archive = export::stream(&contents, &self.directory.scratch).await;
         let [collection, _] = objects::urls(object);
         let body = reqwest::Body::wrap_stream(archive.context("read the files")?);
         client.upload(&collection, body).await

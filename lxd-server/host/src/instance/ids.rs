@@ -10,6 +10,8 @@ use std::io::{self, ErrorKind};
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
+use crate::storage::volumes::flagged::while_all_lifted;
+
 /// The range if `/etc/subuid` has none for root, as in LXD.
 const DEFAULT: (u32, u32) = (1_000_000, 1_000_000_000);
 /// Ranges of containers begin above the ids of the host's own users.
@@ -34,7 +36,7 @@ pub(super) fn choose(root: &Path, container: &Container, config: &Map) -> io::Re
             let text = "The owners of its files must be changed, which security.protection.shift does not allow";
             return Err(io::Error::new(ErrorKind::PermissionDenied, text));
         }
-        containers::shift(root, current, wanted)?;
+        while_all_lifted(root, || containers::shift(root, current, wanted))?;
         // A power failure must not leave owners of both kinds.
         rustix::fs::syncfs(fs::File::open(root)?)?;
     }
@@ -171,7 +173,7 @@ fn reserve(container: &Container, count: u32, all: (u32, u32)) -> io::Result<(u3
 pub(crate) fn unshift(root: &Path) -> io::Result<()> {
     match shift(root)? {
         first if first != 0 && containers::supports_idmap(root) => {
-            containers::shift(root, first, 0)
+            while_all_lifted(root, || containers::shift(root, first, 0))
         }
         _ => Ok(()),
     }

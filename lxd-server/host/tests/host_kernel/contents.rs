@@ -208,24 +208,6 @@ fn a_transfer_names_the_files_whose_attributes_do_not_fit() {
 }
 
 #[test]
-fn immutable_files_do_not_prevent_the_deletion_of_their_volume() {
-    let name = "contents::immutable_files_do_not_prevent_the_deletion_of_their_volume";
-    inside(name, |sandbox| async move {
-        let pool = pool(&sandbox, "dir").await;
-        let own = claim(&pool, &volume("c1"));
-        let root = volumes::create_volume(&pool, &own, Origin::Empty, TemporaryId::new(1)).await;
-        let root = root.unwrap();
-
-        let script = "cd \"$0\"; mkdir -p etc var/log; touch etc/resolv.conf var/log/audit
-            chattr +i etc/resolv.conf etc; chattr +a var/log/audit var/log";
-        run("sh", &["-euc", script, root.to_str().unwrap()]);
-
-        own.discard(&pool, TemporaryId::new(2)).await.unwrap();
-        assert!(!root.exists() && is_empty(&pool.path().join(".new")));
-    });
-}
-
-#[test]
 fn rounds_keep_everything() {
     inside("contents::rounds_keep_everything", check_rounds);
 }
@@ -342,12 +324,13 @@ fn snapshots_without_their_subvolumes_remain_usable() {
         let name = &fixture.volume;
         let root = fixture.root();
         let old = name.snapshots_path(&pool.path()).join("old");
+        run("chattr", &["-d", root.join("rootfs/flagged").to_str().unwrap()]);
         let [from, old] = [&root, &old].map(|path| path.display().to_string());
         run("btrfs", &["subvolume", "snapshot", "-r", &from, &old]);
         volumes::restore_snapshot(&pool, name, "old", None, TemporaryId::new(3)).await.unwrap();
         assert!(is_empty(&root.join("rootfs/locked")));
         let parts = [Some("old".to_owned()), None];
-        assert_eq!(volumes::find_subvolume(&pool, name, &parts).await.unwrap(), None);
+        assert!(volumes::find_unsendable(&pool, name, &parts).await.unwrap().is_none());
         for format in [Format::Changes, Format::Files] {
             let copy = claim(&to, name);
             let data = fixture.send(&parts, format, Base::default()).await;

@@ -8,6 +8,7 @@
 mod archives;
 mod contents;
 mod disks;
+mod flags;
 mod images;
 mod lease;
 mod mapper;

@@ -23,9 +23,9 @@ const TEMPORARY: TemporaryId = TemporaryId::new(1);
 
 /// The pools of the owner of the volume `c1` and of a holder.
 #[derive(Clone, Copy)]
-struct Link<'a> {
-    from: &'a Pool,
-    to: &'a Pool,
+pub(crate) struct Link<'a> {
+    pub(crate) from: &'a Pool,
+    pub(crate) to: &'a Pool,
 }
 
 type Sections = Vec<(Part, Vec<u8>)>;
@@ -51,7 +51,7 @@ impl Link<'_> {
     }
 
     /// Runs a round, and returns the bytes that were sent.
-    async fn round(self, number: i64, base: Option<i64>) -> usize {
+    pub(crate) async fn round(self, number: i64, base: Option<i64>) -> usize {
         let sections = self.record(number, base).await;
         assert_eq!(sections[0].0.base, base.map(point));
         self.deliver(&sections).await.unwrap();
@@ -62,7 +62,7 @@ impl Link<'_> {
         store(self.from).is_unchanged(&volume("c1"), point(base)).await.unwrap()
     }
 
-    fn replica(self, number: i64) -> PathBuf {
+    pub(crate) fn replica(self, number: i64) -> PathBuf {
         self.to.path().join(format!(".replicas/{INSTANCE}/root")).join(number.to_string())
     }
 
@@ -71,7 +71,7 @@ impl Link<'_> {
         sh(&format!("diff -r {} {}", original.display(), self.replica(number).display()));
     }
 
-    async fn clear(self) {
+    pub(crate) async fn clear(self) {
         for pool in [self.from, self.to] {
             replica::delete(pool, INSTANCE, &[]).await.unwrap();
             assert_eq!(replica::instances(pool).await.unwrap(), []);

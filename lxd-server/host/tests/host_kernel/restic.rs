@@ -117,8 +117,9 @@ fn restored_instances_equal_their_originals() {
                 restore(&saved, &pool, &volume("c2"), Quota::default()).await.unwrap();
             let copy = volume("c2").path(&pool.path());
             fixture.compare(kept(&pool, &pool), &fixture.root(), &copy);
-            let is_flag = |text: &String| text.contains("flagged\"") && text.contains("chattr +d");
-            assert!(remarks.len() == 5 && remarks.iter().all(is_flag), "{remarks:#?}");
+            let flags = sh(&format!("lsattr -l {}/rootfs/flagged", copy.display()));
+            assert!(flags.contains("No_Dump"), "{flags}");
+            assert_eq!(remarks, [""; 0]);
             assert_eq!(losses, [""; 0]);
             assert_eq!(sh(&format!("stat --format=%a:%u {}", copy.display())), "100:0\n");
         }

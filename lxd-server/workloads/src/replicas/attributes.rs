@@ -25,7 +25,7 @@ pub async fn lost(ctx: &Context, replica: &Replica) -> Result<Option<String>> {
         }
     }
 
-    let text = "The storage pool of the replica cannot store the extended attributes of";
+    let text = "The storage pool of the replica cannot store the extended attributes or flags of";
     Ok((!places.is_empty()).then(|| format!("{text} {}", places.join(", and of "))))
 }
 

@@ -102,17 +102,18 @@ fn a_flawed_backup_is_neither_restored_nor_tested_by_default() -> Result<()> {
 }
 
 #[test]
-fn a_lost_flag_of_chattr_fails_neither_a_restore_nor_its_test() -> Result<()> {
+fn an_immutable_file_survives_a_restore_and_fails_no_test() -> Result<()> {
     let scene = Scene::form("flags", 1, Driver::Btrfs)?;
     let file = format!("{}/containers/web/rootfs/etc/passwd", Driver::Btrfs.directory());
     scene.run(
         0,
-        &format!("lxc init busybox web; chattr +d {file}; lxc backup create offsite web"),
+        &format!("lxc init busybox web; chattr +i {file}; lxc backup create offsite web"),
     )?;
 
-    let output = scene.run(0, "lxc backup restore offsite web copy 2>&1")?;
-    ensure!(output.contains("chattr +d"), "{output}");
-    scene.run(0, "lxc backup test offsite web")?;
+    scene.run(0, "lxc backup restore offsite web copy")?;
+    let flags = scene.run(0, &format!("lsattr -l {}", file.replace("/web/", "/copy/")))?;
+    ensure!(flags.contains("Immutable"), "{flags}");
+    scene.run(0, "lxc backup test offsite web && lxc delete web copy")?;
     scene.finish()
 }
 

@@ -13,8 +13,9 @@ use std::path::{Path, PathBuf};
 use rustix::fs::{Mode, OFlags, ResolveFlags, mkdirat, openat2};
 use rustix::io::Errno;
 
+use super::flagged::Flagged;
 use super::tree::walk::{Entry, Visitor, walk};
-use super::tree::{Attributes, Stored, TOP, Tree, holes};
+use super::tree::{Attributes, Stored, TOP, Tree, delete, flags, holes};
 
 /// A directory with data.
 pub(crate) struct Carried {
@@ -69,11 +70,11 @@ impl Carried {
         }
         done.push(route);
 
+        flags::lift(&directory)?;
         for entry in fs::read_dir(&top)? {
             let entry = entry?;
-            let remove =
-                if entry.file_type()?.is_dir() { fs::remove_dir_all } else { fs::remove_file };
-            remove(entry.path())?;
+            let remove = if entry.file_type()?.is_dir() { delete::all } else { delete::file };
+            remove(&entry.path())?;
         }
 
         let to = Tree::of(directory, &self.path, false);
@@ -87,7 +88,11 @@ impl Carried {
 
         let original = self.tree.find(TOP.as_ref())?.ok_or(ErrorKind::NotFound)?;
         set_attributes(&to, TOP.as_ref(), &original.attributes()?)?;
-        if shift == 0 { Ok(()) } else { containers::shift(&top, shift, 0) }
+        if shift != 0 {
+            containers::shift(&top, shift, 0)?;
+        }
+
+        Flagged::find_in(&self.tree).and_then(|flagged| flagged.apply_in(&to)).map_err(Error::other)
     }
 }
 

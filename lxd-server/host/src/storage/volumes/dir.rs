@@ -7,6 +7,7 @@ use containers::ProjectQuota;
 use tokio::io::AsyncReadExt;
 use tokio::time::timeout;
 
+use super::flagged::{self, Flagged};
 use super::tree;
 use crate::programs::Program;
 use crate::storage::{Error, blocking, dir};
@@ -16,14 +17,17 @@ pub(in crate::storage) fn create(path: &Path) -> Result<(), Error> {
     dir::make(path, 0o700)
 }
 
-/// Copies a tree with its owners, modes, extended attributes, capabilities, devices and links.
+/// Copies a tree with its owners, modes, extended attributes, capabilities, flags, devices and links.
 pub(in crate::storage) async fn copy(from: &Path, to: &Path) -> Result<(), Error> {
     let cp = Program::worker("cp").args(["--archive", "--reflink=auto", "--no-target-directory"]);
-    cp.arg("--").arg(from).arg(to).limit(limits::VOLUME_TIMEOUT).run().await?;
-    Ok(())
+    let cp = cp.arg("--").arg(from).arg(to).limit(limits::VOLUME_TIMEOUT);
+    let (copied, flagged) = tokio::join!(cp.run(), Flagged::find(from));
+
+    copied?;
+    flagged?.apply(to).await
 }
 
-/// Like [`copy`], for some entries of a directory, into an existing one.
+/// Like [`copy`], for some entries of a directory, into an existing one, and without their flags.
 pub(super) async fn copy_entries(entries: &[PathBuf], to: &Path) -> Result<(), Error> {
     if entries.is_empty() {
         return Ok(());
@@ -40,9 +44,11 @@ pub(super) async fn link(from: &Path, to: &Path) -> Result<(), Error> {
     if let Err(error) = cp.arg("--").arg(from).arg(to).limit(limits::VOLUME_TIMEOUT).run().await {
         tracing::info!(%error, "The files are copied instead of linked");
         delete(to).await?;
-        copy(from, to).await?;
+        return copy(from, to).await;
     }
-    Ok(())
+
+    // Directories are not linked.
+    Flagged::find(from).await?.apply(to).await
 }
 
 /// Returns the bytes that the files of a tree occupy.
@@ -71,7 +77,13 @@ pub(in crate::storage) async fn delete(path: &Path) -> Result<(), Error> {
 pub(in crate::storage) fn limit(path: &Path, bytes: Option<u64>) -> Result<(), Error> {
     let Some(quota) = ProjectQuota::open(path) else { return Ok(()) };
     if bytes.is_some() {
-        quota.assign().map_err(Error::host("set the project of", path))?;
+        let assigned = match quota.assign() {
+            Err(error) if error.kind() == ErrorKind::PermissionDenied => {
+                flagged::while_all_lifted(path, || quota.assign())
+            }
+            assigned => assigned,
+        };
+        assigned.map_err(Error::host("set the project of", path))?;
         Error::check_size(usage(path)?.unwrap_or(0), bytes)?;
     }
     quota.limit(bytes).map_err(Error::host("limit", path))

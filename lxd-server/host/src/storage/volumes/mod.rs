@@ -13,6 +13,7 @@ mod claim;
 pub(super) mod dir;
 mod draft;
 pub mod file_leases;
+pub(crate) mod flagged;
 pub mod flush;
 mod frames;
 mod moment;
@@ -35,7 +36,7 @@ pub use archive::saved::{Differences, Saved, restore_saved};
 pub use changes::blocks::ChangedRanges;
 pub use claim::{Claim, is_temporary, snapshot_names, temporary};
 pub use draft::Draft;
-pub use nested::find_subvolume;
+pub use nested::find_unsendable;
 pub use quota::Quota;
 pub use room::require_room;
 pub use shadow::Shadow;
@@ -426,9 +427,12 @@ async fn move_with(from: &Path, to: &Path, flags: RenameFlags) -> Result<(), Err
     let from = from.to_owned();
     let to = to.to_owned();
     blocking(move || {
-        let move_entry = |from: &Path, to: &Path| match renameat_with(CWD, from, CWD, to, flags) {
+        let rename = |from: &Path, to: &Path| match renameat_with(CWD, from, CWD, to, flags) {
             Err(Errno::INVAL) if ceph::fs::contains(from) => ceph::fs::rename(from, to, flags),
             moved => moved.map_err(Into::into),
+        };
+        let move_entry = |from: &Path, to: &Path| {
+            flagged::while_movable(from, || flagged::while_movable(to, || rename(from, to)))
         };
         move_entry(&from, &to).map_err(Error::host("move", &from))?;
 
@@ -444,8 +448,9 @@ async fn move_with(from: &Path, to: &Path, flags: RenameFlags) -> Result<(), Err
     .await
 }
 
-/// Sets owner and mode of a volume and removes its description, whatever the image says.
+/// Sets owner, mode and flags of a volume and removes its description, whatever the image says.
 fn close(path: &Path) -> Result<(), Error> {
+    flagged::lift_beside_rootfs(path)?;
     super::descriptions::remove_foreign(path).map_err(Error::host("clean", path))?;
     if !rustix::process::geteuid().is_root() {
         // Without root, no container runs from the volume, and the daemon itself could not use a closed one.

@@ -8,10 +8,11 @@ use std::ffi::OsStr;
 use std::fs;
 use std::io;
 use std::os::unix::ffi::OsStrExt;
-use std::path::{Component, Path, PathBuf};
+use std::path::{Component, Path};
 
 use tokio::io::{AsyncRead, AsyncWrite};
 
+use super::flagged::Flagged;
 use super::frames::{Reader, Writer};
 use super::subvolume::{self, Nested};
 use super::{Volume, btrfs, snapshot_path};
@@ -23,13 +24,13 @@ use crate::tar;
 const WRITABLE: &[u8] = b"subvolume ";
 const READ_ONLY: &[u8] = b"read-only subvolume ";
 
-/// Returns the path of a subvolume that one of these parts of a volume contains. `parts` contains the names of snapshots, and
-/// `None` for the volume.
-pub async fn find_subvolume(
+/// Returns the reason why `btrfs send` would lose data of one of these parts of a volume. `parts` contains the names of
+/// snapshots, and `None` for the volume.
+pub async fn find_unsendable(
     pool: &Pool,
     volume: &Volume,
     parts: &[Option<String>],
-) -> Result<Option<PathBuf>, Error> {
+) -> Result<Option<Error>, Error> {
     let driver = driver::of(pool)?;
     for part in parts {
         let path = match part {
@@ -38,12 +39,31 @@ pub async fn find_subvolume(
         };
         // A part that is missing only fails if it is sent.
         if subvolume::exists(&path)
-            && let Some(found) = list(&driver, &path).await?.pop()
+            && let Some(reason) = unsendable(&driver, &path).await?
         {
-            return Ok(Some(found.path));
+            return Ok(Some(reason));
         }
     }
     Ok(None)
+}
+
+/// Like [`find_unsendable`], for one volume.
+pub(super) async fn unsendable(driver: &Kind, volume: &Path) -> Result<Option<Error>, Error> {
+    if let Some(nested) = list(driver, volume).await?.pop() {
+        return Ok(Some(Error::NestedSubvolume(nested.path)));
+    }
+    Ok(has_flags(driver, volume).await?.then_some(Error::FlaggedFiles))
+}
+
+/// Returns whether a btrfs volume has files with flags.
+pub(super) async fn has_flags(driver: &Kind, volume: &Path) -> Result<bool, Error> {
+    match on_btrfs(driver, volume, subvolume::has_flags).await {
+        // A daemon in a container may not search the metadata.
+        Err(Error::Host { source, .. }) if source.kind() == io::ErrorKind::PermissionDenied => {
+            Ok(!Flagged::find(volume).await?.is_empty())
+        }
+        found => found,
+    }
 }
 
 /// Returns the subvolumes in a volume.

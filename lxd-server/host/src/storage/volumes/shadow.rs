@@ -14,6 +14,7 @@ use base::id::TemporaryId;
 use base::limits::SHADOW_RESERVE_BYTES;
 use tokio::runtime::Handle;
 
+use super::flagged::Flagged;
 use super::pieces::{self, Layout, Pieces, Versions};
 use super::tree::{self, TOP, Tree, holes};
 use super::{Volume, block, dir, unfinished};
@@ -109,7 +110,8 @@ impl Shadow {
         for name in [block::FILE, TOP].map(OsStr::new) {
             copy(name).map_err(|error| to.failed("set the attributes of", name, error))?;
         }
-        Ok(())
+
+        Flagged::find(&self.origin).await?.apply(&self.path).await
     }
 
     pub fn directory(&self) -> &Path {

@@ -16,6 +16,8 @@ use rustix::io::Errno;
 use rustix::ioctl::{Opcode, Updater, opcode};
 use uuid::Uuid;
 
+use super::tree::flags::{self, Flags};
+
 /// The inode of the root of every subvolume.
 pub(super) const ROOT_INODE: u64 = 256;
 
@@ -25,6 +27,7 @@ type Argument = [u8; 4096];
 const BTRFS: u8 = 0x94;
 const SUBVOL_CREATE: Opcode = opcode::write::<Argument>(BTRFS, 14);
 const SNAP_DESTROY: Opcode = opcode::write::<Argument>(BTRFS, 15);
+const TREE_SEARCH: Opcode = opcode::read_write::<Argument>(BTRFS, 17);
 const WAIT_SYNC: Opcode = opcode::write::<u64>(BTRFS, 22);
 const SNAP_CREATE_V2: Opcode = opcode::write::<Argument>(BTRFS, 23);
 const START_SYNC: Opcode = opcode::read::<u64>(BTRFS, 24);
@@ -35,6 +38,9 @@ const GET_SUBVOL_INFO: Opcode = opcode::read::<[u8; 504]>(BTRFS, 60);
 const GET_SUBVOL_ROOTREF: Opcode = opcode::read_write::<Argument>(BTRFS, 61);
 const INO_LOOKUP_USER: Opcode = opcode::read_write::<Argument>(BTRFS, 62);
 const READ_ONLY: u64 = 2;
+/// The type of the item that describes an inode, and its bits for the flags `i`, `a` and `d` (linux/btrfs_tree.h).
+const INODE_ITEM: u32 = 1;
+const INODE_FLAGS: u64 = 0b111 << 6;
 
 /// A subvolume in a volume.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -81,6 +87,59 @@ pub(super) fn commit(path: &Path) -> io::Result<()> {
     Ok(call::<WAIT_SYNC>(&directory, &mut transaction)?)
 }
 
+/// Returns whether a subvolume has an inode with [flags]. The search reads the metadata in bulk, without visiting the files.
+pub(super) fn has_flags(path: &Path) -> io::Result<bool> {
+    let subvolume = File::open(path)?;
+    if !is_read_only(&subvolume)? {
+        // The items of changed inodes are only updated by a commit.
+        commit(path)?;
+    }
+
+    let mut first = ROOT_INODE;
+    loop {
+        // The ranges of inodes, offsets, transactions and types, and then the number of items. These follow at 104.
+        let mut page = argument(&[
+            (8, &first.to_ne_bytes()),
+            (16, &[0xff; 8]),
+            (32, &[0xff; 8]),
+            (48, &[0xff; 8]),
+            (56, &INODE_ITEM.to_ne_bytes()),
+            (60, &INODE_ITEM.to_ne_bytes()),
+            (64, &[0xff; 4]),
+        ]);
+        call::<TREE_SEARCH>(&subvolume, &mut page)?;
+        if word(&page, 64) == 0 {
+            return Ok(false);
+        }
+
+        // Items of all types are returned, each after a header with its inode, type and length.
+        let mut item = 104;
+        for _ in 0..word(&page, 64) {
+            let data = item + 32;
+            if word(&page, item + 24) == INODE_ITEM
+                && u64::from_le(number(&page, data + 64)) & INODE_FLAGS != 0
+            {
+                return Ok(true);
+            }
+
+            // The item of an inode precedes its others, so the next page can skip these.
+            first = number(&page, item + 8).saturating_add(1);
+            item = data + word(&page, item + 28) as usize;
+        }
+    }
+}
+
+/// Makes the directory at a path writable for some work, if it is a read-only subvolume.
+pub(super) fn while_writable(path: &Path, work: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
+    let directory = File::open(path)?;
+    if !exists(path) || !is_read_only(&directory).unwrap_or(false) {
+        return work();
+    }
+
+    set_flags(&directory, 0)?;
+    work().and(set_flags(&directory, READ_ONLY))
+}
+
 /// Creates an empty subvolume.
 pub(super) fn create(path: &Path) -> io::Result<()> {
     let (parent, name) = split(path)?;
@@ -121,12 +180,16 @@ pub(super) fn copy(from: &Path, to: &Path) -> io::Result<()> {
 pub(super) fn delete(volume: &Path) -> io::Result<()> {
     let root = File::open(volume)?;
     let nested = unlock(volume)?;
-    if !nested.is_empty() {
+    if !nested.is_empty() || Flags::read(&root)?.protect() {
         set_flags(&root, 0)?;
+        flags::lift(&root)?;
     }
     for Nested { path, .. } in nested.iter().rev() {
         let (parent, name) = split(path)?;
-        destroy(&open(&root, parent)?, name)?;
+        let parent = open(&root, parent)?;
+        flags::lift(&parent)?;
+        flags::lift(&open(&root, path)?)?;
+        destroy(&parent, name)?;
     }
     let (parent, name) = split(volume)?;
     let id = state(volume)?.id;
@@ -162,9 +225,11 @@ fn fill(source: &File, copy: &Path, nested: &[Nested]) -> io::Result<()> {
         let (parent, name) = split(path)?;
         let parent = open(&root, parent)?;
         let times = FileTimes::new().set_modified(parent.metadata()?.modified()?);
-        rustix::fs::unlinkat(&parent, name, AtFlags::REMOVEDIR)?;
-        snapshot(&open(source, path)?, &parent, name, 0)?;
-        parent.set_times(times)?;
+        flags::while_lifted(&parent, || {
+            rustix::fs::unlinkat(&parent, name, AtFlags::REMOVEDIR)?;
+            snapshot(&open(source, path)?, &parent, name, 0)?;
+            parent.set_times(times)
+        })?;
     }
     lock(copy, nested)
 }
@@ -241,6 +306,10 @@ fn argument(fields: &[(usize, &[u8])]) -> Argument {
 
 fn number(argument: &Argument, offset: usize) -> u64 {
     argument[offset..].first_chunk().copied().map_or(0, u64::from_ne_bytes)
+}
+
+fn word(argument: &Argument, offset: usize) -> u32 {
+    argument[offset..].first_chunk().copied().map_or(0, u32::from_ne_bytes)
 }
 
 fn text(field: &[u8]) -> &OsStr {

@@ -130,9 +130,9 @@ pub async fn send_data(ctx: &Context, id: VolumeId, request: DataRequest) -> Res
 
     // A stream that fails later cannot contain the reason.
     if request.format.lacks_nested()
-        && let Some(path) = find_subvolume(ctx, id, &request.parts).await?
+        && let Some(reason) = find_unsendable(ctx, id, &request.parts).await?
     {
-        return Err(host_error(&storage::Error::NestedSubvolume(path)));
+        return Err(host_error(&reason));
     }
 
     let base = match request.has_base {
@@ -162,19 +162,19 @@ pub async fn send_data(ctx: &Context, id: VolumeId, request: DataRequest) -> Res
     Ok(())
 }
 
-/// Returns whether a volume of this member or one of its snapshots contains btrfs subvolumes.
+/// Returns whether a volume of this member or one of its snapshots contains btrfs subvolumes or flags, which `btrfs send` loses.
 pub async fn has_subvolumes(ctx: &Context, id: VolumeId) -> Result<bool> {
     let names = ctx.db.read(|tx| snapshots::names(tx, id)).await?;
-    Ok(find_subvolume(ctx, id, &parts(&names, None)).await?.is_some())
+    Ok(find_unsendable(ctx, id, &parts(&names, None)).await?.is_some())
 }
 
-async fn find_subvolume(
+async fn find_unsendable(
     ctx: &Context,
     id: VolumeId,
     parts: &[Option<String>],
-) -> Result<Option<PathBuf>> {
+) -> Result<Option<storage::Error>> {
     let (source, pool) = LocalVolume::find(ctx, id, parts).await?;
-    volumes::find_subvolume(&pool, &source.volume, parts).await.map_err(|error| host_error(&error))
+    volumes::find_unsendable(&pool, &source.volume, parts).await.map_err(|error| host_error(&error))
 }
 
 /// Reads the description of the files that the receiver of a stream already has.

@@ -12,7 +12,7 @@ use crate::image::{self, Room};
 use crate::instance;
 use crate::storage::managed::contents;
 use crate::storage::volumes::transfer::receive::place;
-use crate::storage::volumes::{Claim, Quota, Volume, block, close, quota, unfinished};
+use crate::storage::volumes::{Claim, Quota, Volume, block, close, flagged, quota, unfinished};
 use crate::storage::{Error, Pool, blocking, driver};
 
 /// The kernel maps at most 340 ranges of users, and as many of groups.
@@ -130,6 +130,7 @@ async fn extract(
     }
 
     backup.extract(new, rooms).await?;
+    backup.take_flags().apply(new).await?;
     if layout != Layout::Instance && part.owners.0.is_empty() {
         return Ok(());
     }
@@ -139,7 +140,8 @@ async fn extract(
     blocking(move || {
         let failed = Error::host("change the owners of", &root);
         if layout != Layout::Instance {
-            return containers::unmap(&contents(&root), &ranges).map_err(failed);
+            let unmap = || containers::unmap(&contents(&root), &ranges);
+            return flagged::while_all_lifted(&root, unmap).map_err(failed);
         }
         if image::has_root(&root) {
             image::check(&root)?;

@@ -7,7 +7,7 @@ use std::path::Path;
 use base::limits::TREE_DEPTH_MAX;
 use tokio::io::{AsyncRead, AsyncWriteExt};
 
-use super::machine;
+use super::{machine, tarball};
 use crate::image::{self, Room};
 use crate::storage::managed::contents;
 use crate::storage::volumes::changes::section::{Action, Change};
@@ -91,7 +91,7 @@ impl Guard {
         root: &Path,
         frames: &mut Reader<impl AsyncRead + Unpin>,
     ) -> Result<(), Error> {
-        while frames.next_if(|frame| tar::parse_comment(frame).map(drop)).await?.is_some() {}
+        let flagged = tarball::receive_flags(frames).await?;
         let (from, mut to) = tokio::io::duplex(BUFFER_BYTES);
         let arrived = async move {
             while let Some(frame) = frames.next().await? {
@@ -110,7 +110,7 @@ impl Guard {
         let (arrived, extracted) = tokio::join!(arrived, Box::pin(extracted));
         let is_complete = arrived?;
         extracted?;
-        if is_complete { Ok(()) } else { Err(image::Error::Damaged.into()) }
+        if is_complete { flagged.apply(root).await } else { Err(image::Error::Damaged.into()) }
     }
 
     /// Checks and returns the bytes of a part after a section, including the files that it had before.

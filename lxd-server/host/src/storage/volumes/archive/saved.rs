@@ -14,6 +14,7 @@ use crate::instance;
 use crate::restic::{self, Problems, Repository};
 use crate::storage::driver::{self, Kind};
 use crate::storage::managed::contents;
+use crate::storage::volumes::flagged::Flagged;
 use crate::storage::volumes::subvolume::{self, Nested};
 use crate::storage::volumes::transfer::receive::place;
 use crate::storage::volumes::tree::{Tree, holes};
@@ -42,7 +43,7 @@ pub struct Saved {
 pub struct Differences {
     /// Lost files, contents and extended attributes.
     pub losses: Vec<String>,
-    /// Flags of `chattr` that are not set, and subvolumes that are now directories.
+    /// Flags of `chattr` that the pool cannot store, and subvolumes that are now directories.
     pub remarks: Vec<String>,
 }
 
@@ -177,16 +178,24 @@ async fn fill(saved: &Saved, tree: Arc<Tree>, plan: Arc<Plan>) -> Result<Differe
 
     blocking(move || {
         let mut remarks = Problems::default();
+        let mut flagged = Flagged::default();
         let mut repair = Repair {
             tree: &tree,
             written: &plan.except,
             problems: &mut problems,
             remarks: &mut remarks,
+            flagged: &mut flagged,
         };
         extras::read(&plan.extras, &target.name, |path, extra| {
             repair.apply(path, extra);
             Ok(())
         })?;
+        match flagged.apply_in(&tree) {
+            Err(Error::LostAttributes(names)) => {
+                remarks.push(format!("The storage pool cannot store the flags of {names}"));
+            }
+            applied => applied?,
+        }
         if tree.has_subvolumes {
             subvolume::lock(&tree.path, &plan.subvolumes)
                 .map_err(Error::host("lock", &tree.path))?;

@@ -2,6 +2,7 @@
 //!
 //! When a journal is applied for the second time, a later section may already have replaced the file or directory that a change
 //! needs. Such a change is skipped. [`Action::Expect`] detects a base that really lacks it.
+//! Protections are lifted where they prevent a change, because the attributes that follow each change set them again.
 
 use std::ffi::OsStr;
 use std::fs::{self, DirBuilder, File};
@@ -16,7 +17,7 @@ use super::section::{self, Action, Change, Expected, block_length};
 use crate::storage::Error;
 use crate::storage::volumes::subvolume::{self, Nested};
 use crate::storage::volumes::tree::shared::Shared;
-use crate::storage::volumes::tree::{Handle, Tree, holes};
+use crate::storage::volumes::tree::{Handle, Tree, delete, flags, holes};
 
 /// The file to which blocks are written.
 struct Selected {
@@ -27,7 +28,7 @@ struct Selected {
 /// A name in a directory of the tree.
 struct Place {
     /// The directory, which keeps the path valid.
-    _directory: Handle,
+    directory: Handle,
     path: PathBuf,
 }
 
@@ -115,7 +116,11 @@ fn apply(
         }
         Action::Patch { size } => {
             let found = tree.find(path)?.filter(|found| found.metadata.is_file());
-            *selected = select(found.map(|found| found.open(OFlags::WRONLY)).transpose()?, *size)?;
+            let open = |found: Handle| {
+                flags::lift(&found.descriptor)?;
+                found.open(OFlags::WRONLY)
+            };
+            *selected = select(found.map(open).transpose()?, *size)?;
         }
         Action::Block { offset } => match selected {
             Some(Selected { file, size }) if data.is_empty() => {
@@ -153,9 +158,11 @@ fn replace<T>(
     create: impl FnOnce(&Path) -> io::Result<T>,
 ) -> io::Result<Option<T>> {
     let Some(place) = place(tree, path)? else { return Ok(None) };
+    flags::lift(&place.directory.descriptor)?;
+
     match fs::symlink_metadata(&place.path) {
-        Ok(found) if found.is_dir() => fs::remove_dir_all(&place.path)?,
-        Ok(_) => fs::remove_file(&place.path)?,
+        Ok(found) if found.is_dir() => delete::all(&place.path)?,
+        Ok(_) => delete::file(&place.path)?,
         Err(error) if error.kind() == ErrorKind::NotFound => {}
         Err(error) => return Err(error),
     }
@@ -166,5 +173,5 @@ fn place(tree: &Tree, path: &OsStr) -> io::Result<Option<Place>> {
     let path = Path::new(path);
     let (parent, name) = path.parent().zip(path.file_name()).ok_or(ErrorKind::InvalidFilename)?;
     let directory = tree.find_directory(parent.as_os_str())?;
-    Ok(directory.map(|found| Place { path: found.path().join(name), _directory: found }))
+    Ok(directory.map(|found| Place { path: found.path().join(name), directory: found }))
 }

@@ -27,10 +27,9 @@ pub(crate) async fn send(
     frames.end().await
 }
 
-/// Returns an error if a subvolume contains another one, whose files the stream would silently lack.
+/// Returns an error if the stream of a subvolume would silently lack a part of it.
 pub(crate) async fn require_sendable(subvolume: &Path) -> Result<(), Error> {
-    let found = nested::list(&Kind::Btrfs, subvolume).await?.pop();
-    found.map_or(Ok(()), |nested| Err(Error::NestedSubvolume(nested.path)))
+    nested::unsendable(&Kind::Btrfs, subvolume).await?.map_or(Ok(()), Err)
 }
 
 /// Creates the subvolume of the next section in a folder, with the name that it has at the sender.

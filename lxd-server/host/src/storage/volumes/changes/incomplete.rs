@@ -1,4 +1,4 @@
-//! The entries of a tree whose extended attributes its file system could not store. All functions block.
+//! The entries of a tree whose extended attributes or flags its file system could not store. All functions block.
 //!
 //! A section only has the attributes of entries that have changed, so a replica keeps this list from point to point.
 
@@ -49,7 +49,7 @@ impl Incomplete {
     }
 
     /// Records that an entry has received new attributes.
-    pub(super) fn update(&mut self, path: &Path, stored: Stored) {
+    pub(crate) fn update(&mut self, path: &Path, stored: Stored) {
         match stored {
             Stored::All => self.0.remove(path),
             Stored::Some => self.0.insert(path.to_owned()),

@@ -132,7 +132,7 @@ impl Manifest {
 
         // A copy of a volume gives new ctimes to the directories above its subvolumes.
         let is_same_directory = |path: &OsStr| {
-            let attributes = tree.find_directory(path).ok()??.attributes().ok()?;
+            let attributes = tree.find_directory(path).ok()??.attributes_with_flags().ok()?;
             Some(self.entries.get(path)?.attributes? == Digest::of_value(&attributes))
         };
         let is_same = |(path, found): (&OsString, &Found)| {

@@ -183,7 +183,7 @@ impl Pass<'_> {
         }
 
         let Some(handle) = self.tree.find_directory(path)? else { return Ok(()) };
-        let attributes = handle.attributes()?;
+        let attributes = handle.attributes_with_flags()?;
         let version = self.version(&handle, found)?;
         let digest = Some(Digest::of_value(&attributes));
         if self.manifest.entries[path].attributes != digest {
@@ -210,7 +210,7 @@ impl Pass<'_> {
         };
 
         let mut old = self.take_reusable(names, found);
-        let attributes = handle.attributes()?;
+        let attributes = handle.attributes_with_flags()?;
         let mut new = Entry::new(found.kind);
         new.version = self.version(&handle, found)?.filter(|_| !self.ranges.is_tracked(first));
         new.links = found.links;

@@ -121,9 +121,14 @@ impl Store {
         };
         self.create_folder()?;
 
-        let has_nested = !nested::list(&driver::of(&self.pool)?, &path).await?.is_empty();
+        let driver = driver::of(&self.pool)?;
+        let has_nested = !nested::list(&driver, &path).await?.is_empty();
+        let is_sendable = accepted == Format::Btrfs
+            && self.is_btrfs()
+            && !has_nested
+            && !nested::has_flags(&driver, &path).await?;
         let (format, base, manifest) = match accepted {
-            Format::Btrfs if self.is_btrfs() && !has_nested => {
+            Format::Btrfs if is_sendable => {
                 (accepted, base.filter(|base| native::is_base(&self.tree(*base))), None)
             }
             Format::Zfs if self.is_zfs() && !is_snapshot => {

@@ -13,9 +13,9 @@ use super::{Store, exists};
 use crate::storage::volumes::changes::apply;
 use crate::storage::volumes::changes::incomplete::Incomplete;
 use crate::storage::volumes::changes::section::{self, Action, Change};
-use crate::storage::volumes::flush;
 use crate::storage::volumes::tree::Tree;
 use crate::storage::volumes::tree::shared::Shared;
+use crate::storage::volumes::{flagged, flush};
 use crate::storage::{Error, mount};
 
 /// The usual unit in which file systems allocate space.
@@ -90,7 +90,8 @@ pub(super) fn settle(store: &Store, point: PointId) -> Result<(), Error> {
     };
     if !exists(&target) {
         let base = Some(store.tree(base)).filter(|base| exists(base)).ok_or(Error::NoBase)?;
-        fs::rename(&base, &target).map_err(Error::host("move", &base))?;
+        let moved = flagged::while_movable(&base, || fs::rename(&base, &target));
+        moved.map_err(Error::host("move", &base))?;
     }
 
     let tree = Tree::open(&target, store.is_btrfs())?;

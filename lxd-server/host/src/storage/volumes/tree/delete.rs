@@ -4,12 +4,10 @@ use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::Path;
 
-use rustix::fs::{
-    AtFlags, FileType, IFlags, Mode, OFlags, StatxAttributes, ioctl_getflags, ioctl_setflags,
-    unlinkat,
-};
+use rustix::fs::{AtFlags, FileType, Mode, OFlags, StatxAttributes, unlinkat};
 
 use super::Tree;
+use super::flags::{self, Flags};
 use super::walk::{Entry, Visitor, walk};
 
 /// The threads of a deletion. More are not faster.
@@ -26,8 +24,8 @@ struct Unprotect<'a>(&'a Tree);
 
 /// Like [`fs::remove_dir_all`], which also follows no link, but immutable files are deleted, too. Blocks.
 pub(crate) fn all(path: &Path) -> io::Result<()> {
-    let flags = OFlags::DIRECTORY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
-    let Ok(root) = rustix::fs::open(path, flags, Mode::empty()) else {
+    let options = OFlags::DIRECTORY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
+    let Ok(root) = rustix::fs::open(path, options, Mode::empty()) else {
         return fs::remove_dir_all(path);
     };
     let tree = Tree::of(root.into(), path, false);
@@ -37,8 +35,20 @@ pub(crate) fn all(path: &Path) -> io::Result<()> {
     match fs::remove_dir_all(path) {
         Err(error) if error.kind() == ErrorKind::PermissionDenied => {
             // The second attempt reports the files that keep their flags.
+            let _ = flags::lift(&tree.root);
             let _ = walk(&tree, (), &mut [Unprotect(&tree)]);
             fs::remove_dir_all(path)
+        }
+        deleted => deleted,
+    }
+}
+
+/// Like [`fs::remove_file`], but an immutable file is deleted, too. Blocks.
+pub(crate) fn file(path: &Path) -> io::Result<()> {
+    match fs::remove_file(path) {
+        Err(error) if error.kind() == ErrorKind::PermissionDenied => {
+            flags::lift(&flags::open(path)?)?;
+            fs::remove_file(path)
         }
         deleted => deleted,
     }
@@ -65,13 +75,10 @@ impl Visitor for Unprotect<'_> {
             return Ok(None);
         }
 
-        let protections = StatxAttributes::IMMUTABLE | StatxAttributes::APPEND;
-        if entry.status.stx_attributes.intersects(protections)
+        if Flags::of(&entry.status).protect()
             && let Some(found) = self.0.find(entry.path.as_os_str())?
-            && (found.metadata.is_file() || found.metadata.is_dir())
         {
-            let file = found.open(OFlags::RDONLY | OFlags::NONBLOCK)?;
-            ioctl_setflags(&file, ioctl_getflags(&file)? - (IFlags::IMMUTABLE | IFlags::APPEND))?;
+            flags::lift(&found.descriptor)?;
         }
         Ok(Some(()))
     }

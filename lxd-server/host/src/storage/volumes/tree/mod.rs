@@ -5,6 +5,7 @@
 
 pub(crate) mod delete;
 mod direct;
+pub(crate) mod flags;
 pub(crate) mod holes;
 pub(crate) mod listing;
 pub(crate) mod shared;
@@ -28,6 +29,7 @@ use rustix::io::Errno;
 use serde::{Deserialize, Serialize};
 use tokio_util::sync::CancellationToken;
 
+use self::flags::Flags;
 use crate::attributes::{LABEL, is_data};
 use crate::storage::Error;
 
@@ -35,6 +37,9 @@ use crate::storage::Error;
 pub(crate) const TOP: &str = ".";
 /// The size of the longest extended attribute in Linux, and of the longest list of their names.
 const XATTR_BYTES_MAX: usize = 64 << 10;
+/// The name under which the flags of an entry are among its extended attributes. No file system has this namespace, so
+/// members without flags skip it.
+const FLAGS: &str = "lxd.flags";
 
 /// The open top directory of a volume.
 pub(crate) struct Tree {
@@ -49,7 +54,7 @@ pub(crate) struct Tree {
 
 /// An entry of a tree. Its descriptor gives no access to the contents, so devices and FIFOs are never opened.
 pub(crate) struct Handle {
-    descriptor: File,
+    pub(crate) descriptor: File,
     pub(crate) metadata: Metadata,
 }
 
@@ -69,7 +74,7 @@ pub(crate) struct Attributes {
     extended: BTreeMap<OsString, Vec<u8>>,
 }
 
-/// The extended attributes that an entry has received.
+/// The extended attributes and flags that an entry has received.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Stored {
     All,
@@ -132,15 +137,17 @@ impl Tree {
         let Some(parent) = self.find_directory(parent.as_os_str())? else { return Ok(None) };
 
         let at = parent.path().join(name);
-        match fs::remove_file(&at) {
-            Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
-            _ => {}
-        }
-        let created = create(&at)?;
+        flags::while_lifted(&parent.descriptor, || {
+            match delete::file(&at) {
+                Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
+                _ => {}
+            }
+            let created = create(&at)?;
 
-        let times = FileTimes::new().set_modified(parent.metadata.modified()?);
-        parent.open(OFlags::DIRECTORY)?.set_times(times)?;
-        Ok(Some(created))
+            let times = FileTimes::new().set_modified(parent.metadata.modified()?);
+            parent.open(OFlags::DIRECTORY)?.set_times(times)?;
+            Ok(Some(created))
+        })
     }
 
     /// Like [`Self::replace`], with an empty file.
@@ -205,11 +212,24 @@ impl Handle {
         })
     }
 
-    /// Gives the entry these attributes, unless it has another type.
+    /// Like [`Self::attributes`], with the flags. A copy that receives them may no longer be changed or linked.
+    pub(crate) fn attributes_with_flags(&self) -> io::Result<Attributes> {
+        let mut attributes = self.attributes()?;
+        let flags = Flags::read(&self.descriptor)?;
+
+        if flags != Flags::NONE {
+            attributes.extended.insert(FLAGS.into(), flags.letters().into_bytes());
+        }
+        Ok(attributes)
+    }
+
+    /// Gives the entry these attributes, unless it has another type. Its former flags are removed.
     pub(crate) fn set_attributes(&self, wanted: &Attributes) -> io::Result<Stored> {
         if FileType::from_raw_mode(self.metadata.mode()) != FileType::from_raw_mode(wanted.mode) {
             return Ok(Stored::All);
         }
+
+        Flags::NONE.store(&self.descriptor)?;
 
         let path = self.path();
         // The owner comes first, because its change removes capabilities and set-uid bits.
@@ -217,7 +237,7 @@ impl Handle {
 
         remove_extended(&path)?;
         let mut stored = Stored::All;
-        for (name, value) in &wanted.extended {
+        for (name, value) in wanted.extended.iter().filter(|(name, _)| *name != FLAGS) {
             if !set_extended(&path, name, value)? && is_data(name.as_bytes()) {
                 stored = Stored::Some;
             }
@@ -230,6 +250,12 @@ impl Handle {
         let time = Timespec { tv_sec: wanted.modified, tv_nsec: wanted.nanoseconds };
         let times = Timestamps { last_access: time, last_modification: time };
         rustix::fs::utimensat(CWD, &path, &times, AtFlags::empty())?;
+
+        if let Some(letters) = wanted.extended.get(OsStr::new(FLAGS))
+            && Flags::parse(letters).store(&self.descriptor)? == Stored::Some
+        {
+            stored = Stored::Some;
+        }
         Ok(stored)
     }
 }

@@ -33,14 +33,14 @@ impl Shared {
 
         let Some(original) = tree.find(path)? else { return Ok(()) };
         let Some(names) = self.0.remove(&Inode::of(&original.status()?)) else { return Ok(()) };
-        let attributes = original.attributes()?;
+        let attributes = original.attributes_with_flags()?;
         let contents = original.open(OFlags::RDONLY)?;
 
         let file = tree.create_file(&names[0])?.ok_or(ErrorKind::NotFound)?;
         holes::copy(&contents, &file)?;
-        tree.find(&names[0])?.ok_or(ErrorKind::NotFound)?.set_attributes(&attributes)?;
+        names[1..].iter().try_for_each(|name| tree.link(name, &names[0]))?;
 
-        names[1..].iter().try_for_each(|name| tree.link(name, &names[0]))
+        tree.find(&names[0])?.ok_or(ErrorKind::NotFound)?.set_attributes(&attributes).map(drop)
     }
 }
 

@@ -14,6 +14,7 @@ use base::clock;
 use rustix::fs::{FileType, Statx, StatxTimestamp};
 use serde::{Deserialize, Serialize};
 
+use super::flags::Flags;
 use super::walk::{Entry, Visitor, walk};
 use super::{Tree, direct};
 use crate::storage::Error;
@@ -75,12 +76,14 @@ impl Version {
     pub(crate) fn of(status: &Statx, numbering: Numbering) -> Self {
         // Some file systems round down to seconds.
         let rounding = if status.stx_ctime.tv_nsec == 0 { SECOND } else { 0 };
+        // Manifests of release 0.5 describe copies without flags, so a file with flags must not match their versions.
+        let mark = i128::from(Flags::of(status).bits());
 
         Self {
             inode: status.stx_ino ^ numbering.0,
             size: status.stx_size,
             modified: nanoseconds(status.stx_mtime),
-            changed: nanoseconds(status.stx_ctime) + rounding,
+            changed: nanoseconds(status.stx_ctime) + rounding + mark,
         }
     }
 

@@ -10,6 +10,8 @@ use rustix::fs::OFlags;
 
 use super::Extra;
 use crate::restic::Problems;
+use crate::storage::volumes::flagged::Flagged;
+use crate::storage::volumes::tree::flags::Flags;
 use crate::storage::volumes::tree::{Attributes, Tree, holes};
 
 /// The changes to one tree.
@@ -20,12 +22,14 @@ pub(crate) struct Repair<'a> {
     pub(crate) problems: &'a mut Problems,
     /// The properties that no copy between pools keeps either.
     pub(crate) remarks: &'a mut Problems,
+    /// The flags that the caller sets after all other extras.
+    pub(crate) flagged: &'a mut Flagged,
 }
 
 impl Repair<'_> {
     /// Applies an extra, or adds it to the problems or remarks. Writable subvolumes already exist.
     pub(crate) fn apply(&mut self, path: &OsStr, extra: Extra) {
-        let is_optional = matches!(extra, Extra::Subvolume { .. } | Extra::Flags(_));
+        let is_optional = matches!(extra, Extra::Subvolume { .. });
         let applied = match extra {
             Extra::Subvolume { .. } if self.tree.has_subvolumes => Ok(()),
             Extra::Subvolume { .. } => Err(io::Error::other("the subvolume is now a directory")),
@@ -39,7 +43,8 @@ impl Repair<'_> {
                 .and_then(|_| self.set_attributes(path, &wanted)),
             Extra::Link { original } => self.tree.link(path, &original),
             Extra::Flags(letters) => {
-                Err(io::Error::other(format!("the flags of \"chattr +{letters}\" are not set")))
+                self.flagged.add(path.as_ref(), Flags::parse(letters.as_bytes()));
+                Ok(())
             }
         };
         if let Err(error) = applied {

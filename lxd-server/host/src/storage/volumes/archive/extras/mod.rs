@@ -48,7 +48,7 @@ pub(crate) enum Extra {
     Special(Attributes),
     /// A further name of a sparse file, or of an entry that is no regular file.
     Link { original: OsString },
-    /// The letters of `chattr` for the flags of an entry, which are only reported.
+    /// The letters of `chattr` for the flags of an entry.
     Flags(String),
     /// A disk of this size that is stored as [pieces](crate::storage::volumes::pieces). Its attributes follow.
     Pieces { size: u64, count: u64 },

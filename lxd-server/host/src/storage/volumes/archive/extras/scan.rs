@@ -18,6 +18,7 @@ use crate::storage::managed::contents;
 use crate::storage::volumes::block;
 use crate::storage::volumes::pieces::Layout;
 use crate::storage::volumes::subvolume::{self, Nested};
+use crate::storage::volumes::tree::flags::Flags;
 use crate::storage::volumes::tree::listing::Inode;
 use crate::storage::volumes::tree::walk::{Entry, Visitor, walk};
 use crate::storage::volumes::tree::{Attributes, TOP, Tree, holes};
@@ -31,12 +32,6 @@ const PATH_BYTES_MAX: usize = 4095;
 const SECONDS_MAX: u64 = i64::MAX as u64 / 1_000_000_000 - 1;
 /// The type of a btrfs file system.
 const BTRFS_MAGIC: FsWord = 0x9123_683e;
-/// The flags of `chattr` that can be read without opening a file.
-const FLAGS: [(StatxAttributes, char); 3] = [
-    (StatxAttributes::APPEND, 'a'),
-    (StatxAttributes::NODUMP, 'd'),
-    (StatxAttributes::IMMUTABLE, 'i'),
-];
 
 /// The result of a scan.
 #[derive(Default)]
@@ -134,6 +129,7 @@ impl Scan<'_> {
     /// Writes the records that precede those of the entries.
     fn begin(&mut self) -> io::Result<()> {
         self.add_subvolumes()?;
+        self.add_flags(Path::new(TOP), Flags::read(&self.tree.root)?);
         self.add_attributes(Path::new(TOP), Extra::Attributes)?;
         self.flush()
     }
@@ -142,11 +138,7 @@ impl Scan<'_> {
         let found = &entry.status;
         self.totals.files += 1;
 
-        let set = FLAGS.iter().filter(|(flag, _)| found.stx_attributes.contains(*flag));
-        let letters = String::from_iter(set.map(|(_, letter)| letter));
-        if !letters.is_empty() {
-            self.add(path, Extra::Flags(letters));
-        }
+        self.add_flags(path, Flags::of(found));
 
         let target = || rustix::fs::readlinkat(entry.directory, entry.name, []);
         match entry.file_type() {
@@ -231,6 +223,12 @@ impl Scan<'_> {
         let Some(found) = self.tree.find(path.as_os_str())? else { return Ok(()) };
         self.add(path, extra(found.attributes()?));
         Ok(())
+    }
+
+    fn add_flags(&mut self, path: &Path, flags: Flags) {
+        if flags != Flags::NONE {
+            self.add(path, Extra::Flags(flags.letters()));
+        }
     }
 
     fn add_subvolumes(&mut self) -> io::Result<()> {
