@@ -12,6 +12,9 @@ lxc cluster set node2 failure_domain=rack7 user.slot=2
 lxc project create other -c features.images=false -c features.profiles=false
 lxc launch demo:busybox web --target node2 --project other
 lxc launch demo:busybox db --target node2
+lxc network create front ipv4.address=10.77.0.1/24 ipv6.address=none
+lxc network forward create front 192.0.2.1 target_address=10.77.0.2 --target node2
+lxc network forward create front 192.0.2.1 target_address=10.77.0.3 --target node4
 lxc init demo:busybox idle --target node2
 lxc storage volume create local data --target node2
 lxc storage volume create local data --target node4
@@ -38,6 +41,10 @@ fn an_interrupted_replacement_continues_and_loses_nothing() -> Result<()> {
     fails(first, "node2 node4", "stored backups of storage volume local/data")?;
     first.lxc(&["query", "--wait", "-X", "DELETE", &format!("{backups}/backup0")])?;
 
+    fails(first, "node2 node4", "different network forwards for 192.0.2.1")?;
+    first.sh("lxc network forward delete front 192.0.2.1 --target node4")?;
+    let forwards = || first.sh("lxc network forward list front -f csv");
+
     // A mount in the place of an instance interrupts the command after the volume was copied.
     let obstacle = "$LXD_DIR/storage-pools/local/containers/db";
     new.sh(&format!("mkdir {obstacle} && mount -t tmpfs tmpfs {obstacle}"))?;
@@ -52,6 +59,7 @@ fn an_interrupted_replacement_continues_and_loses_nothing() -> Result<()> {
     old.lxc(&["cluster", "replace", "node2", "node4", "--yes"])?;
 
     ensure!(heirs()? == "node4\n");
+    ensure!(forwards()? == "192.0.2.1,,10.77.0.2,0,node4\n", "{}", forwards()?);
     let places = first.sh("lxc list --all-projects -c nsL,volatile.evacuate.origin -f csv")?;
     ensure!(places == "db,RUNNING,node4,\nidle,STOPPED,node4,\nweb,RUNNING,node4,\n", "{places}");
     ensure!(first.sh("lxc exec db -- cat /data/file")? == "kept\nlater\n");
@@ -65,6 +73,7 @@ fn an_interrupted_replacement_continues_and_loses_nothing() -> Result<()> {
     fails(first, "node4 node3", "replace it without them: --force")?;
     first.lxc(&["cluster", "replace", "node4", "node3", "--yes", "--force"])?;
     ensure!(heirs()? == "node3\n");
+    ensure!(forwards()? == "192.0.2.1,,10.77.0.2,0,node3\n");
     rack.finish()
 }
 

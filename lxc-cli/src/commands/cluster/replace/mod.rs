@@ -1,5 +1,6 @@
 //! `lxc cluster replace`. Each step follows from the state of the cluster, so a repeated command continues.
 
+mod forwards;
 mod volumes;
 
 use anyhow::{Context as _, ensure};
@@ -20,8 +21,8 @@ use crate::error::ErrorWithHint;
 #[derive(clap::Args)]
 #[command(
     after_help = "The new member must have joined already. It takes over the failure domain, groups, \
-    configuration keys, instances and storage volumes of the old one, which is then removed. Running instances are \
-    restarted. Network forwards of the old member are deleted. If the command is interrupted, repeat it.\n\n\
+    configuration keys, instances, storage volumes and network forwards of the old one, which is then removed. Running \
+    instances are restarted. Assign or route the addresses of the forwards to the new member. If the command is interrupted, repeat it.\n\n\
     With --force and an old member that is offline, its instances with replicas start on the members that hold these \
     replicas, which takes about 11 seconds.\n\n\
     Examples:\n  \
@@ -73,6 +74,7 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
     if !is_lost {
         replacement.check_volumes(&member).await?;
     }
+    let forwards = replacement.missing_forwards().await?;
     match (arguments.yes, is_lost) {
         (true, _) => {}
         (false, true) => remove::confirm(ctx, client, old).await?,
@@ -83,6 +85,7 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
         let settings =
             json!({"failure_domain": failure_domain, "groups": groups, "config": config});
         client.patch(&paths::cluster_member(new), &settings).await?;
+        replacement.copy_forwards(forwards).await?;
         if !is_lost {
             replacement.move_data().await?;
         }
