@@ -29,6 +29,7 @@ pub(super) fn translate(settings: &mut Settings<'_>, to: &Destination, new: &mut
         let name = options.take("name").unwrap_or(setting);
         let bridge = options.take("bridge").unwrap_or_default();
         let is_down = options.take_switch("link_down");
+        take_firewall(&mut options, name, new);
 
         let kind = InstanceKind::Container;
         let former = Former { kind, name, bridge, is_down, replaces_any: is_single };
@@ -44,11 +45,6 @@ pub(super) fn translate(settings: &mut Settings<'_>, to: &Destination, new: &mut
         options.ignore(&["type"]);
         options.take_with("hwaddr", |hwaddr| interface.keep_hwaddr(hwaddr, new));
         interface.take_link(&mut options, bridge, new);
-        if options.take_switch("firewall") {
-            new.notes.push(format!(
-                "The firewall of Proxmox no longer filters {name:?}; replace any rules in /etc/vzdump/pct.fw by network ACLs"
-            ));
-        }
 
         interface.take_addresses(&mut options, new);
         new.drop_rest(setting, &options);
@@ -59,6 +55,15 @@ pub(super) fn translate(settings: &mut Settings<'_>, to: &Destination, new: &mut
     if let Some(servers) = settings.take("nameserver") {
         new.notes.push(format!(
             "The instance keeps the DNS servers {servers:?}; change its /etc/resolv.conf if it cannot reach them"
+        ));
+    }
+}
+
+/// Reports the firewall of an interface, also if it is not connected, because the user may add it later.
+pub(super) fn take_firewall(options: &mut Settings<'_>, name: &str, new: &mut Translation) {
+    if options.take_switch("firewall") {
+        new.notes.push(format!(
+            "The firewall of Proxmox no longer filters {name:?}; replace its rules by network ACLs"
         ));
     }
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use super::interfaces::take_firewall;
 use super::keys;
 use super::syntax::{self, Settings};
 use crate::config::hardware::NIC_NAMES;
@@ -176,16 +177,12 @@ fn take_nics(
             is_down: options.take_switch("link_down"),
         };
 
+        take_firewall(&mut options, setting, &mut machine.instance);
+
         let position = Position { index, count: all.len() };
         let Some(mut interface) = machine.connect(&nic, position, to)? else { continue };
         let new = &mut machine.instance;
         interface.take_link(&mut options, nic.bridge, new);
-        if options.take_switch("firewall") {
-            new.notes.push(format!(
-                "The firewall of Proxmox no longer filters {:?}; replace any rules by network ACLs",
-                interface.name
-            ));
-        }
 
         names.extend(
             name_in_guest(setting, is_q35).map(|name| format!("{}={name}", interface.name)),

@@ -50,6 +50,18 @@ fn unknown_and_unusable_settings_are_reported_and_sections_do_not_apply() {
 }
 
 #[test]
+fn the_firewall_is_named_also_for_an_interface_that_is_not_connected() {
+    let lines =
+        "net0: name=a,bridge=vmbr0,firewall=1\nnet1: name=b,bridge=gone,firewall=1,link_down=1";
+    let new = translated(lines, json!({}));
+
+    for text in ["no longer filters \"a\"", "no longer filters \"b\"", "\"gone\" is not connected"]
+    {
+        assert!(has_note(&new, text), "{text}: {new:?}");
+    }
+}
+
+#[test]
 fn defaults_are_those_of_proxmox() {
     let new = translate("rootfs: tank:subvol-1,size=0T", &Destination::default()).unwrap();
     assert_eq!(new.config, map([("limits.memory", "512MiB"), ("security.privileged", "true")]));

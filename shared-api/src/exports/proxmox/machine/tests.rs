@@ -68,6 +68,15 @@ fn windows_keeps_its_hardware_and_its_virtio_devices() {
 }
 
 #[test]
+fn the_firewall_is_named_also_for_a_nic_that_is_not_connected() {
+    let lines = "scsi0: a\nnet0: virtio=02:00:00:00:00:01,bridge=vmbr0,firewall=1,link_down=1";
+    let machine = translated(lines, &["scsi0"]).unwrap();
+
+    assert_note(&machine, "is not connected");
+    assert_note(&machine, "no longer filters \"net0\"");
+}
+
+#[test]
 fn nics_keep_the_names_that_their_slots_gave_them() {
     let nics = "scsi0: a\nnet0: virtio=02:00:00:00:00:01,bridge=vmbr0\nnet2: virtio=02:00:00:00:00:02,bridge=vmbr7";
     for (board, names) in [
