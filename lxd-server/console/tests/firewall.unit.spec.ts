@@ -11,7 +11,7 @@ import {
   withdraw,
 } from "../src/pages/network/guards";
 import type { Attachment } from "../src/pages/network/networking";
-import { describeOtherTraffic, describeOutcome } from "../src/pages/network/reach";
+import { describeOutcome } from "../src/pages/network/reach";
 import { replaceRule } from "../src/pages/network/rule-steps";
 import { type Caller, session } from "../src/state/session";
 
@@ -40,20 +40,11 @@ function guardsOf(config: Config, web: Config, db: Config): Record<"blue" | "web
   };
 }
 
-test("the first rule of a NIC names the NICs that it opens", () => {
+test("the first rule of a NIC allows its other traffic, and affects no neighbour", () => {
   const { web } = guardsOf({}, {}, { [SETS]: "database" });
   expect(describeOutcome(web, applyOnlyRules(web, "own"))).toEqual([
     "Traffic that no rule matches is allowed.",
-    "This opens db/eth0 to web/eth0, on every port that no rule blocks.",
   ]);
-});
-
-test("a NIC that rejects traffic names the senders that get through", () => {
-  const card = (web: Config): string =>
-    describeOtherTraffic(guardsOf({}, web, { [SETS]: "database", [EGRESS]: "allow" }).db).join(" ");
-
-  expect(card({ [SETS]: "own", [EGRESS]: "allow" })).toContain("blocks them: web/eth0.");
-  expect(card({ [EGRESS]: "allow" })).toContain("blocks them.");
 });
 
 test("an OVN network keeps its actions for the NICs with their own rule sets", () => {
@@ -64,7 +55,6 @@ test("an OVN network keeps its actions for the NICs with their own rule sets", (
   expect(describeOutcome(blue, edit)).toEqual([
     "Only instances with their own rule sets are filtered.",
     "Exception for db/eth0: If no rule matches, incoming traffic is rejected and outgoing traffic is allowed.",
-    "This closes db/eth0 to web/eth0, unless a rule allows it.",
   ]);
 });
 

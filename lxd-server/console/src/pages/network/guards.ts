@@ -125,8 +125,8 @@ export function describeUnmatched({ ingress, egress }: Unmatched): string {
 
 export function describeScope({ network }: Guard): string {
   return network.type === "ovn"
-    ? `Rules also filter the traffic between the instances of ${network.name}. Traffic that its sender may send passes, unless a rule blocks it.`
-    : `Rules do not filter the traffic between the instances of ${network.name}.`;
+    ? `Rules also filter the traffic between the instances of ${network.name}.`
+    : `Rules that drop or reject also apply between the instances of ${network.name}.`;
 }
 
 /** Applies a rule set, and sets the actions for the remaining traffic. */

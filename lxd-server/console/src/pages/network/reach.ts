@@ -1,7 +1,6 @@
 // The traffic that no rule matches, where the NICs of an OVN network differ from each other.
 //
-// The sender's action for outgoing traffic wins over the receiver's for incoming traffic, and the
-// actions of a NIC win over those of its network.
+// The actions of a NIC win over those of its network.
 
 import {
   after,
@@ -19,23 +18,12 @@ const NICS_SHOWN = 5;
 
 /** Returns the sentences about the traffic that no rule matches, with all exceptions. */
 export function describeOtherTraffic(guard: Guard): string[] {
-  return [summaryOf(guard), ...overridesOf(guard), ...bypassesOf(guard)];
+  return [summaryOf(guard), ...overridesOf(guard)];
 }
 
-/** Returns the sentences about the state after an edit, and about the access that others gain or lose. */
+/** Returns the sentences about the state after an edit. */
 export function describeOutcome(guard: Guard, edit: Edit): string[] {
-  const next = after(guard, edit);
-  const former = nicsOf(guard).filter(reachesAll);
-  const future = nicsOf(next).filter(reachesAll);
-
-  const opened = pairing(except(future, former), nicsOf(guard).filter(isClosed));
-  const closed = pairing(except(former, future), nicsOf(next).filter(isClosed));
-  return [
-    ...describeOtherTraffic(next),
-    opened &&
-      `This opens ${opened.receivers} to ${opened.senders}, on every port that no rule blocks.`,
-    closed && `This closes ${closed.receivers} to ${closed.senders}, unless a rule allows it.`,
-  ].filter((sentence) => sentence !== undefined);
+  return describeOtherTraffic(after(guard, edit));
 }
 
 function summaryOf(guard: Guard): string {
@@ -60,44 +48,6 @@ function overridesOf(guard: Guard): string[] {
     groups.set(treatment, [...(groups.get(treatment) ?? []), nic]);
   }
   return [...groups].map(([treatment, nics]) => `Exception for ${namesOf(nics)}: ${treatment}`);
-}
-
-/** The sentence also appears without names, because the caller may not see all instances. */
-function bypassesOf(guard: Guard): string[] {
-  if (guard.network.type !== "ovn" || !isClosed(guard)) {
-    return [];
-  }
-
-  const senders = except(nicsOf(guard).filter(reachesAll), [guard]);
-  const names = senders.length > 0 ? `: ${namesOf(senders)}` : "";
-  return [
-    `Instances of ${guard.network.name} whose firewall allows their outgoing traffic still get through, unless a rule blocks them${names}.`,
-  ];
-}
-
-/** A NIC without a rule set has no action for outgoing traffic, so its receivers decide. */
-function reachesAll(nic: Filter): boolean {
-  return ruleSetsOf(nic).length > 0 && unmatchedOf(nic).egress === "allow";
-}
-
-function isClosed(filter: Filter): boolean {
-  return unmatchedOf(filter).ingress !== "allow";
-}
-
-/** Names both ends of the traffic from senders to receivers, if there is any between different NICs. */
-function pairing(
-  senders: Filter[],
-  candidates: Filter[],
-): Record<"senders" | "receivers", string> | undefined {
-  const receivers = candidates.filter((nic) => senders.some(({ name }) => name !== nic.name));
-  return receivers.length > 0
-    ? { senders: namesOf(senders), receivers: namesOf(receivers) }
-    : undefined;
-}
-
-function except(nics: Filter[], others: Filter[]): Filter[] {
-  const names = new Set(others.map(({ name }) => name));
-  return nics.filter(({ name }) => !names.has(name));
 }
 
 function namesOf(nics: Filter[]): string {

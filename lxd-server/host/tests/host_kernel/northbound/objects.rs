@@ -7,7 +7,7 @@ use super::example::{self, BLUE, config, port, yaml};
 use crate::sandbox::inside;
 
 /// For each table and some of its columns, rows that the network blue must have. The rule of the ACL
-/// differs from that of LXD in its groups and its priority.
+/// differs from that of LXD in its groups and its priority, and the default for ingress in its priority.
 const EXPECTED: &str = r#"
 Logical_Router name
     lxd-net2-lr
@@ -42,7 +42,7 @@ ACL priority,match,action,name
     301|(outport == @lxd_acl1_net2) && (eth.src == $lxd_net2_macs) && (tcp) && (tcp.dst == 80)|allow-related|lxd_acl1-ingress-0
     200|outport == "lxd-net2-ls-int-lsp-router" && ip4.dst == 198.51.100.1 && (udp.dst == 53 || tcp.dst == 53)|allow|
     111|inport == "lxd-net2-instance-11-eth0"|reject|
-    100|outport == "lxd-net2-instance-11-eth0"|reject|
+    150|outport == "lxd-net2-instance-11-eth0"|reject|
     0|(inport == @lxd_acl1 || outport == @lxd_acl1)|drop|
 Port_Group name
     lxd_acl1

@@ -127,6 +127,33 @@ fn acls_filter_by_selectors_priorities_and_defaults() {
 }
 
 #[test]
+fn a_sender_does_not_open_its_filtered_neighbour() {
+    let name = "northbound::traces::a_sender_does_not_open_its_filtered_neighbour";
+    inside(name, |sandbox| async move {
+        let central = Central::with_northd(&sandbox);
+        let mut topology = example::topology();
+        let server = "ingress: [{action: allow, protocol: tcp, destination_port: '80'}]";
+        let open = "egress: [{action: allow, state: logged}]";
+        topology.acls = vec![acl(1, "server", server), acl(2, "open", open), acl(3, "empty", "")];
+        topology.networks[BLUE].config.remove("security.acls");
+
+        let by_default = "security.acls=empty security.acls.default.egress.action=allow";
+        for sender in ["security.acls=open", by_default] {
+            for (action, is_open) in [("reject", false), ("drop", false), ("allow", true)] {
+                let receiver =
+                    format!("security.acls=server security.acls.default.ingress.action={action}");
+                topology.networks[BLUE].ports[0].config = config(&receiver);
+                topology.networks[BLUE].ports[1].config = config(sender);
+                central.apply(&topology).await;
+
+                assert_eq!(central.connects(C12, C11, 22), is_open, "{sender} {action}");
+                assert!(central.connects(C12, C11, 80) && central.connects(C12, C13, 22));
+            }
+        }
+    });
+}
+
+#[test]
 fn routers_translate_and_forward_but_drop_foreign_sources() {
     let name = "northbound::traces::routers_translate_and_forward_but_drop_foreign_sources";
     inside(name, |sandbox| async move {

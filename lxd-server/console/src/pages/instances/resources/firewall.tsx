@@ -16,7 +16,6 @@ import { describeOtherTraffic } from "../../network/reach";
 import { RuleTable } from "../../network/rule-list";
 import { concerns, type RuleSet, rulesOf } from "../../network/rules";
 import { useRuleSets } from "../../network/shared-lists";
-import { useSharingInstances } from "../../network/sharing";
 import { useMayCreate, useOwner } from "../../resources/scope";
 import { addInstanceRule, allowOnlyPorts, ruleSetName } from "./instance-rule";
 import type { SectionProps } from "./section";
@@ -33,12 +32,9 @@ export function Firewall(props: SectionProps & { networking: Networking }): JSX.
     <Card title="Firewall">
       <Loaded result={result}>
         {(sets) =>
-          attachments.map((attachment) => {
-            const Rules = attachment.network.type === "ovn" ? OvnNicRules : NicRules;
-            return (
-              <Rules key={attachment.nic.name} {...props} sets={sets} attachment={attachment} />
-            );
-          })
+          attachments.map((attachment) => (
+            <NicRules key={attachment.nic.name} {...props} sets={sets} attachment={attachment} />
+          ))
         }
       </Loaded>
     </Card>
@@ -49,31 +45,11 @@ interface NicRulesProps extends SectionProps {
   sets: RuleSet[];
   networking: Networking;
   attachment: Attachment;
-  /** The NICs of the same network, if their settings matter. */
-  nics?: Attachment[];
 }
 
-/** Only OVN needs the list of all instances, because their settings affect each other there. */
-function OvnNicRules(props: NicRulesProps): JSX.Element {
-  const networks = [props.attachment.network];
-  return (
-    <Loaded result={useSharingInstances(props.instance.project)}>
-      {(all) => (
-        <NicRules {...props} nics={all.flatMap((one) => attachmentsOf({ networks }, one))} />
-      )}
-    </Loaded>
-  );
-}
-
-function NicRules({
-  instance,
-  networking,
-  sets,
-  attachment,
-  nics = [],
-}: NicRulesProps): JSX.Element {
+function NicRules({ instance, networking, sets, attachment }: NicRulesProps): JSX.Element {
   const { project } = instance;
-  const guard = guardOf(attachment, project, nics);
+  const guard = guardOf(attachment, project, []);
   const addresses = addressesOf(networking, instance, attachment.nic);
   const applied = ruleSetsOf(guard);
   const rules = sets

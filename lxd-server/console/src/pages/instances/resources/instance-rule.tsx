@@ -1,4 +1,6 @@
 // A firewall rule for a single instance. It names the instance's addresses, and has its own rule set.
+//
+// The daemon recognises that set by its name and description, and replaces addresses that change.
 
 import type { Action } from "../../../actions/action";
 import { allOrNothing, type UndoableStep } from "../../../actions/undo";
@@ -55,7 +57,6 @@ export function addInstanceRule(context: Context): Action<RuleValues> {
   const { instance, guard } = context;
   const edit = applyOnlyRules(guard, ruleSetName(instance));
   const unmatched = unmatchedOf(after(guard, edit));
-  const mayOpenOthers = guard.network.type === "ovn" && ruleSetsOf(guard).length === 0;
 
   return withPreview({
     title: `Add a firewall rule for ${qualified(instance)}`,
@@ -65,7 +66,7 @@ export function addInstanceRule(context: Context): Action<RuleValues> {
     form: (form) => (
       <>
         <RuleFields {...form} isForInstance />
-        <Notice tone={mayOpenOthers ? "warning" : "neutral"}>
+        <Notice tone="neutral">
           <Sentences of={describeOutcome(guard, edit)} />
           {form.values.action === "allow" && unmatched[form.values.direction] === "allow" && (
             <p>

@@ -2,6 +2,7 @@
 //!
 //! As in LXD, all rules apply when a packet leaves the switch. Between two ports of a network, the egress rules of the
 //! sender and the ingress rules of the receiver therefore form one list, in which the highest priority decides.
+//! Unlike in LXD, a sender cannot allow packets that the default of their receiver rejects or drops.
 
 use shared_api::config::acl::Selector;
 use shared_api::config::{device, is_true};
@@ -16,8 +17,10 @@ use crate::network::ovn::{Acl, Topology};
 
 /// The priorities of rules, in ascending order. [`Action::priority`] has the higher ones.
 const GROUP_DEFAULT: u16 = 0;
-const INGRESS_DEFAULT: u16 = 100;
+const OPEN_INGRESS_DEFAULT: u16 = 100;
 const EGRESS_DEFAULT: u16 = 111;
+const EGRESS_ALLOW: u16 = 120;
+const CLOSED_INGRESS_DEFAULT: u16 = 150;
 const BASELINE: u16 = 200;
 
 /// The characters of an interface's name that fit into the name of a rule, which has at most 63.
@@ -57,11 +60,12 @@ impl Action {
         }
     }
 
-    fn priority(self) -> u16 {
-        match self {
-            Self::Allow => 300,
-            Self::Reject => 400,
-            Self::Drop => 500,
+    fn priority(self, direction: Direction) -> u16 {
+        match (self, direction) {
+            (Self::Allow, Direction::Egress) => EGRESS_ALLOW,
+            (Self::Allow, Direction::Ingress) => 300,
+            (Self::Reject, _) => 400,
+            (Self::Drop, _) => 500,
         }
     }
 }
@@ -124,13 +128,15 @@ fn default(network: &Network<'_>, of: &Interface<'_>, direction: Direction) -> R
         let name = interface(of.port.instance, &of.port.device);
         format!("{name:.NAME_CHARS_MAX$}-{}", direction.name())
     });
-    let priority = match direction {
-        Direction::Ingress => INGRESS_DEFAULT,
-        Direction::Egress => EGRESS_DEFAULT,
+    let action = Action::parse(key("action"));
+    let priority = match (direction, action) {
+        (Direction::Ingress, Action::Allow) => OPEN_INGRESS_DEFAULT,
+        (Direction::Ingress, _) => CLOSED_INGRESS_DEFAULT,
+        (Direction::Egress, _) => EGRESS_DEFAULT,
     };
     let condition = format!("{} == \"{}\"", direction.own_port(), of.name);
     let list = group_list(&network.names.group(), "acls");
-    row(list, priority, &condition, Action::parse(key("action")).name(), log)
+    row(list, priority, &condition, action.name(), log)
 }
 
 /// Returns the group of an ACL in all networks with its last rule, and its group in this network.
@@ -174,7 +180,7 @@ fn rules(
         let log = format!("{}{}-{number}", acl_log_prefix(acl.id), direction.name());
         let log = (rule.state == "logged").then_some(log);
         // Without the higher priority, another rule with the same action could hide packets from the log.
-        let priority = action.priority() + u16::from(log.is_some());
+        let priority = action.priority(direction) + u16::from(log.is_some());
         for condition in conditions(rule, direction, &group, selectors) {
             rows.push(row(list, priority, &condition, action.name(), log.clone()));
         }
