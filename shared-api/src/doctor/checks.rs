@@ -131,8 +131,7 @@ fn warning(facts: &Facts, warning: &Warning, outages: &[Outage]) -> Option<Findi
     // A standalone server has no state of members, so only its warnings name a full disk.
     let is_measured =
         MEASURED.contains(&code) || code == Code::DatabaseDiskFull && !facts.members.is_empty();
-    // Drops are usually right, so they notify nobody. An operator who misses a connection asks the doctor.
-    let is_minor = warning.severity == Severity::Low && code != Code::TrafficDropped;
+    let is_minor = warning.severity == Severity::Low && !code.is_always_shown();
     if warning.status != Status::New || is_minor || is_measured {
         return None;
     }

@@ -137,6 +137,12 @@ impl Code {
         Self::ALL.iter().copied().find(|code| code.title() == title).unwrap_or_default()
     }
 
+    /// Returns whether the doctor shows a warning with this code although its severity is low.
+    pub fn is_always_shown(self) -> bool {
+        // Drops are usually right, so they notify nobody. An operator who misses a connection asks the doctor.
+        self == Self::TrafficDropped
+    }
+
     /// Returns whether any offline member explains a warning with this code.
     pub fn follows_from_outage(self) -> bool {
         self == Self::ImageUnavailable
