@@ -116,10 +116,9 @@ fn cloud_init_only_gets_a_new_id_when_it_has_to_run_again() -> Outcome {
     }
     one.copy("web", "copy", json!({}))?;
     one.post(WEB, json!({"name": "renamed"}))?;
-    for name in ["copy", "renamed"] {
-        let own = one.key(name, CLOUD_INIT_ID)?;
-        assert!(own != last && own.len() == id.len(), "{name}: {own}");
-    }
+    let own = one.key("copy", CLOUD_INIT_ID)?;
+    assert!(own != last && own.len() == id.len(), "{own}");
+    assert_eq!(one.key("renamed", CLOUD_INIT_ID)?, last);
 
     // LXD only accepts UUIDs in this key, and serves the name without it.
     one.patch("/1.0/instances/copy", config(CLOUD_INIT_ID, ""))?;

@@ -50,24 +50,39 @@ pub fn admit(ingress: &mut Vec<NetworkAclRule>, ports: Vec<NetworkForwardPort>) 
     }
 }
 
-/// Returns the published form of the ports that release 0.5 has connected to the loopback of a service.
+/// Returns the published form of the ports that `lxc compose` or the console of release 0.5 has connected to the loopback
+/// of an instance. They are recognised by their names and options.
 pub fn converted_ports(config: &Map, devices: &Devices) -> Devices {
     let names = get(config, DEVICES).and_then(|list| serde_json::from_str(list).ok());
     let names: Vec<String> = names.unwrap_or_default();
 
-    let convert = |name: String| {
-        name.strip_prefix("port")?.parse::<u32>().ok()?;
-        let mut device = devices.get(&name)?.clone();
-        let (protocol, ports) = get(&device, "connect")?.split_once(":127.0.0.1:")?;
-        let is_translated = device.keys().eq(["connect", "listen", "type"])
-            && get(&device, "listen")?.starts_with(protocol);
+    let convert = |(name, device): (&String, &Map)| {
+        let (protocol, ports) = get(device, "connect")?.split_once(":127.0.0.1:")?;
+        let listen = get(device, "listen")?.strip_prefix(protocol)?;
+        let is_of_stack = names.contains(name) && name.strip_prefix("port").is_some_and(is_number);
+        let is_generated = is_of_stack || is_of_console(name, protocol, listen);
+        if !is_generated || !device.keys().eq(["connect", "listen", "type"]) {
+            return None;
+        }
 
-        let connect = format!("{protocol}:0.0.0.0:{ports}");
-        device.insert("connect".to_owned(), connect);
+        let mut device = device.clone();
+        device.insert("connect".to_owned(), format!("{protocol}:0.0.0.0:{ports}"));
         device.insert(setting::proxy::PUBLISH.name.to_owned(), "true".to_owned());
-        is_translated.then_some((name, device))
+        Some((name.clone(), device))
     };
-    names.into_iter().filter_map(convert).collect()
+    devices.iter().filter_map(convert).collect()
+}
+
+/// Returns whether a proxy listens on all addresses, and is named after its first port, such as `tcp-80` or `tcp-80-2`.
+fn is_of_console(name: &str, protocol: &str, listen: &str) -> bool {
+    let port = listen.strip_prefix(":0.0.0.0:").and_then(|ports| ports.split([',', '-']).next());
+    let suffix = port.and_then(|port| name.strip_prefix(&format!("{protocol}-{port}")));
+    suffix
+        .is_some_and(|suffix| suffix.is_empty() || suffix.strip_prefix('-').is_some_and(is_number))
+}
+
+fn is_number(text: &str) -> bool {
+    text.parse::<u32>().is_ok()
 }
 
 #[cfg(test)]
@@ -95,5 +110,17 @@ mod tests {
 
         let open = published(&config, &new);
         assert_eq!(Vec::from_iter(open.iter().map(|port| &port.listen_port)), ["8080"]);
+    }
+
+    #[test]
+    fn the_ports_of_the_console_are_recognised_by_their_names() {
+        let port = |listen: &str| json!({"type": "proxy", "listen": listen, "connect": "tcp:127.0.0.1:80"});
+        let devices = json!({
+            "tcp-80": port("tcp:0.0.0.0:80"), "tcp-81-2": port("tcp:0.0.0.0:81-83,90"),
+            "tcp-84": port("tcp:127.0.0.1:84"), "tcp-850": port("tcp:0.0.0.0:85"),
+        });
+
+        let new = converted_ports(&Map::new(), &from_value(devices).unwrap());
+        assert_eq!(Vec::from_iter(new.keys()), ["tcp-80", "tcp-81-2"]);
     }
 }

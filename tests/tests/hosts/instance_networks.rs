@@ -130,7 +130,7 @@ fn a_network_connects_24_instances_on_4_members() -> Result<()> {
 }
 
 #[test]
-fn a_project_has_short_names_and_aliases_until_it_shares_its_bridge() -> Result<()> {
+fn a_project_keeps_its_short_names_and_aliases_when_it_shares_its_bridge() -> Result<()> {
     let rack = Rack::new("instance-aliases", Flavour::Ours, 2)?;
     let _cluster = Cluster::form(&rack)?;
     rack.serve_images()?;
@@ -152,11 +152,21 @@ fn a_project_has_short_names_and_aliases_until_it_shares_its_bridge() -> Result<
     }
     rack.hosts[1].sh("busybox nslookup -type=a shop_db.lxd 10.77.0.1 | grep 10.77.0.9")?;
 
-    near.sh("lxc init demo:busybox other --network shop")?;
-    for name in ["shop_db", "my.db"] {
-        wait_until("the short name ends", LIMIT, || (!resolves(name)).then_some(()))?;
+    near.sh("lxc config device add db eth0 nic network=shop ipv4.address=10.77.0.8")?;
+    let of_default = || near.sh("busybox nslookup -type=a db.lxd 10.77.0.1 | grep 10.77.0.8").ok();
+    wait_until("the instance of default has the short name", LIMIT, of_default)?;
+    let has_ended =
+        || near.sh("! busybox nslookup -type=a shop_db.lxd 10.77.0.1 | grep 10.77.0.9").ok();
+    wait_until("other projects no longer see the alias", LIMIT, has_ended)?;
+    for name in ["db", "shop_db", "shop_db.shop.lxd"] {
+        ensure!(resolves(name), "{name}");
     }
-    ensure!(resolves("shop_db.shop.lxd"));
+
+    near.sh("lxc network set shop dns.domain=test")?;
+    let renew =
+        "udhcpc -n -q -i eth0 -s /etc/lease && grep -x \"search shop.test\" /etc/resolv.conf";
+    let renew = format!("lxc exec web --project shop -- sh -c '{renew}'");
+    wait_until("the search domain follows", LIMIT, || near.sh(&renew).ok())?;
 
     near.sh("lxc network create silent dns.mode=none
         lxc config device add db a nic network=silent dns.aliases=x 2>&1 | grep dns.mode=managed

@@ -86,6 +86,7 @@ pub(super) fn leases(instance: &Instance) -> Result<Vec<Lease>, Error> {
             hwaddr: parse_hwaddr(&hwaddr).ok_or_else(|| invalid(&hwaddr))?,
             name: instance.name.parse().ok(),
             addresses: addresses.collect::<Result<_, _>>()?,
+            search: None,
         });
     }
     Ok(leases)

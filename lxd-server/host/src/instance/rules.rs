@@ -40,7 +40,7 @@ fn filter(device: &Map, nic: &Nic) -> Option<Filter> {
     let ipv6 = || {
         let address = address("ipv6.address")?.parse().ok()?;
         let hwaddr = network::parse_hwaddr(nic.hwaddr.as_deref()?)?;
-        Some(vec![address, network::autoconfigured(network::LINK_LOCAL, hwaddr)])
+        Some(vec![address, network::link_local(hwaddr)])
     };
     let filter = Filter {
         interface: nic.host_end()?.to_owned(),

@@ -10,7 +10,7 @@ use super::netlink::Netlink;
 use super::{Error, fan, sysctl};
 
 /// The subnet of link-local addresses.
-pub const LINK_LOCAL: Ipv6Addr = Ipv6Addr::new(0xfe80, 0, 0, 0, 0, 0, 0, 0);
+const LINK_LOCAL: Ipv6Addr = Ipv6Addr::new(0xfe80, 0, 0, 0, 0, 0, 0, 0);
 
 /// Limit of random subnets that are tried.
 const TRIES_MAX: usize = 1000;
@@ -90,6 +90,11 @@ pub fn autoconfigured(subnet: Ipv6Addr, hwaddr: [u8; 6]) -> Ipv6Addr {
     Ipv6Addr::from(u128::from(subnet) >> 64 << 64 | u128::from(interface))
 }
 
+/// Returns the link-local address of an interface with this MAC address.
+pub fn link_local(hwaddr: [u8; 6]) -> Ipv6Addr {
+    autoconfigured(LINK_LOCAL, hwaddr)
+}
+
 /// Returns a subnet of the form 10.X.Y.1/24.
 fn random_v4() -> IpNet {
     let [x, y] = rand::rng().random::<[u8; 2]>();
@@ -109,6 +114,7 @@ mod tests {
     #[test]
     fn autoconfigured_addresses_are_those_of_the_kernel() {
         let address = autoconfigured("fe80::1".parse().unwrap(), [0, 0x16, 0x3e, 1, 2, 3]);
+        assert_eq!(address, link_local([0, 0x16, 0x3e, 1, 2, 3]));
         assert_eq!(address.to_string(), "fe80::216:3eff:fe01:203");
     }
 

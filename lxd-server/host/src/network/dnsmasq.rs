@@ -15,7 +15,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::dnsmasq_syntax::args;
 use super::plan::Plan;
-use super::{Error, bridge, leases, names};
+use super::{Error, bridge, leases, names, search};
 use crate::programs::Program;
 
 /// Time to wait for the message that dnsmasq has started. After this time it is assumed to be running.
@@ -166,7 +166,7 @@ impl Process {
 }
 
 fn write_files(plan: &Plan) -> Result<(), Error> {
-    for directory in [leases::DIRECTORY, names::DIRECTORY] {
+    for directory in [leases::DIRECTORY, names::DIRECTORY, search::DIRECTORY] {
         bridge::ensure_dir(&plan.dir.join(directory), 0o755)?;
     }
     names::remove_former(&plan.dir);

@@ -7,6 +7,7 @@ use std::str::FromStr;
 
 use super::leases::{self, Lease};
 use super::plan::{Dhcp6, MTU, Plan, V4, V6};
+use super::search::{self, Search};
 use super::{hwaddr_text, names};
 
 /// Names of hosts that are keywords in a line for `--dhcp-hostsdir`.
@@ -46,7 +47,19 @@ pub(super) fn lease_line(lease: &Lease) -> String {
         true => format!(",{name}."),
         false => format!(",{name}"),
     });
-    format!("{hwaddr}{}\n", addresses.chain(name).collect::<String>())
+    let tag = lease.search.iter().map(|search| format!(",set:project-{}", search.project));
+    format!("{hwaddr}{}\n", tag.chain(addresses).chain(name).collect::<String>())
+}
+
+/// Returns the lines for `--dhcp-optsdir` of a project. They take precedence over the options of the network.
+pub(super) fn search_lines(Search { project, parent, others }: &Search) -> String {
+    let own = format!("{project}.{parent}");
+    let all = format!("{own},{}", Vec::from_iter(others.iter().map(Word::to_string)).join(","));
+
+    // Some clients only know the first option.
+    [("option:domain-name", &own), ("option:domain-search", &all), ("option6:domain-search", &all)]
+        .map(|(option, value)| format!("tag:project-{project},{option},{value}\n"))
+        .concat()
 }
 
 /// Returns lines as in hosts(5), for `--hostsdir`.
@@ -97,7 +110,7 @@ pub(super) fn args(plan: &Plan, group: Option<&str>) -> Vec<String> {
 }
 
 /// Returns the options for the lease file and for the directory with static leases of instances.
-fn lease_args(plan: &Plan) -> [String; 4] {
+fn lease_args(plan: &Plan) -> [String; 5] {
     let file = |name: &str| plan.dir.join(name).display().to_string();
     [
         "--dhcp-no-override".to_owned(),
@@ -105,6 +118,7 @@ fn lease_args(plan: &Plan) -> [String; 4] {
         format!("--dhcp-leasefile={}", file("dnsmasq.leases")),
         // LXD uses --dhcp-hostsfile, but only in this directory dnsmasq detects new files.
         format!("--dhcp-hostsdir={}", file(leases::DIRECTORY)),
+        format!("--dhcp-optsdir={}", file(search::DIRECTORY)),
     ]
 }
 
@@ -183,7 +197,8 @@ mod tests {
 
     const LEASES: &str = "--dhcp-no-override --dhcp-authoritative \
                           --dhcp-leasefile=/lxd/networks/br0/dnsmasq.leases \
-                          --dhcp-hostsdir=/lxd/networks/br0/dnsmasq.hosts";
+                          --dhcp-hostsdir=/lxd/networks/br0/dnsmasq.hosts \
+                          --dhcp-optsdir=/lxd/networks/br0/dnsmasq.options";
     const NAMES: &str = "-s lxd --interface-name _gateway.lxd,br0 -S /lxd/ \
                          --hostsdir=/lxd/networks/br0/dnsmasq.records";
 

@@ -13,7 +13,7 @@ use shared_api::name::NetworkName;
 use super::dnsmasq_syntax::lease_line;
 use super::plan::CONF_FILE;
 use super::release::release;
-use super::{Error, Word, orphan};
+use super::{Error, Search, Word, orphan};
 use crate::path::Directory;
 
 /// The directory of a network with these files.
@@ -33,6 +33,8 @@ pub struct Lease {
     pub name: Option<Word>,
     /// The fixed addresses.
     pub addresses: Vec<IpAddr>,
+    /// The search domains, if they differ from those of the network.
+    pub search: Option<Search>,
 }
 
 /// Replaces the leases of an instance. `root` is the daemon's directory.
@@ -40,7 +42,10 @@ pub fn set_leases(root: &Path, instance: InstanceId, leases: &[Lease]) -> Result
     let networks = root.join("networks");
     let mut wanted: Vec<(PathBuf, String)> = Vec::new();
     for lease in leases {
-        let directory = networks.join(lease.network.as_str()).join(DIRECTORY);
+        let network = networks.join(lease.network.as_str());
+        lease.search.iter().try_for_each(|search| search.write(&network))?;
+
+        let directory = network.join(DIRECTORY);
         if directory.is_dir() {
             let path = directory.entry(&format!("{instance}.{}", lease.device));
             wanted.push((path, lease_line(lease)));

@@ -75,7 +75,7 @@ pub fn set_names(
         }
     }
 
-    let domain = plan::domain(config)?;
+    let domain = plan::dns(config)?.domain;
     for (number, hosts) in files {
         replace(&directory.entry(&number.to_string()), &host_lines(&domain, &hosts))?;
     }

@@ -146,12 +146,7 @@ impl Plan {
             ipv6,
             ports: config.list("bridge.external_interfaces").map(str::to_owned).collect(),
             ovn_port: super::local_gateway::port(network),
-            dns: Dns {
-                names: Effective::network(config.0).text(setting::network::DNS_MODE) != "none",
-                is_dynamic: has_dynamic_names(&network.config),
-                domain: domain(&network.config)?,
-                search: config.words("dns.search")?,
-            },
+            dns: dns(&network.config)?,
             tunnel: network.tunnel.clone(),
             external_tunnels,
             routes: config.routes(has_family)?,
@@ -174,12 +169,7 @@ impl Plan {
             ipv6: None,
             ports: Vec::new(),
             ovn_port: None,
-            dns: Dns {
-                names: false,
-                is_dynamic: false,
-                domain: domain(&Map::new()).expect("the default domain is a word"),
-                search: Vec::new(),
-            },
+            dns: Dns { names: false, ..dns(&Map::new()).expect("the default domain is a word") },
             tunnel: None,
             external_tunnels: Vec::new(),
             routes: Vec::new(),
@@ -275,9 +265,14 @@ pub fn has_dynamic_names(config: &Map) -> bool {
     Effective::network(config).text(setting::network::DNS_MODE) == "dynamic"
 }
 
-/// Returns the domain of the names of instances.
-pub(super) fn domain(config: &Map) -> Result<Word, Error> {
-    Config(config).word("dns.domain")
+/// Returns the settings for the names of instances.
+pub(super) fn dns(config: &Map) -> Result<Dns, Error> {
+    Ok(Dns {
+        names: Effective::network(config).text(setting::network::DNS_MODE) != "none",
+        is_dynamic: has_dynamic_names(config),
+        domain: Config(config).word("dns.domain")?,
+        search: Config(config).words("dns.search")?,
+    })
 }
 
 fn v4(config: &Config) -> Result<Option<V4>, Error> {

@@ -1,7 +1,8 @@
 //! Names and locations of the instances of all members, which the networks of every member need.
 //!
 //! Names outside the project `default` end with their project. On a bridge that only one project uses, they also resolve
-//! without it. A shared bridge has no such names, because a tenant could choose those that other projects look up.
+//! without it. A shared bridge has no such names, because a tenant could choose those that other projects look up. Its
+//! instances find those of their own project through a [search domain](network::Search).
 
 use super::scoped::{self, ByNetwork};
 use crate::model::expand::{self, Expanded};

@@ -18,6 +18,7 @@ use lxd_resources::model::edit::Edit;
 use lxd_resources::model::errors::host_error;
 use lxd_resources::model::expand::{self, Expanded};
 use lxd_resources::model::locks::instance_lock;
+use lxd_resources::model::projects;
 use lxd_resources::model::root_disk::{self, RootDisk};
 use lxd_resources::networks::{boundary, changed};
 use shared_api::config::{nic, usable};
@@ -116,6 +117,10 @@ pub(super) async fn prepare_networks(
         if network::has_dynamic_names(&found.config) {
             lease.name = None;
         }
+        let row = ctx.db.read_local(|tx| instances::by_id(tx, instance.id)).await?;
+        let project = row.map(|row| row.project).filter(|project| project != projects::DEFAULT);
+        lease.search = project.and_then(|project| network::Search::of(&found.config, &project));
+
         let device = &instance.devices[&lease.device];
         if nic::has_vlans(device) && network::capabilities(&found.kind).has_interface {
             let config = found.config_on(ctx.node.id());

@@ -32,7 +32,6 @@ use lxd_resources::model::policy::Policy;
 use lxd_resources::model::project_limits;
 use lxd_resources::model::projects::{self, Place};
 use lxd_resources::model::root_disk;
-use lxd_resources::networks::name_clashes;
 use lxd_resources::networks::targets::{self, Interfaces};
 use lxd_resources::pools::{self, mounted_pool, no_pool};
 use shared_api::architecture::Architecture;
@@ -116,8 +115,6 @@ pub async fn create(
 
         substitutes::report(&progress, &draft.name, &found);
         identities::report_released(&ctx, &draft, &Notes::new(&progress)).await;
-        name_clashes::report(&ctx, &draft.who, &Notes::new(&progress), &draft.project, &draft.name)
-            .await;
         let source = instance_url(&draft.project, &draft.name);
         ctx.events.lifecycle_in(&draft.project, "instance-created", source, &draft.who, None);
         if draft.request.start {

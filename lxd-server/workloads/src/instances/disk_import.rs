@@ -8,11 +8,9 @@ use host::facts;
 use lxd_member::context::Context;
 use lxd_member::db::tables::instances;
 use lxd_member::error::{Error, Result};
-use lxd_member::operations::{Notes, Progress};
 use lxd_resources::model::errors::host_error;
 use lxd_resources::model::names::instance_url;
 use lxd_resources::model::projects::Place;
-use lxd_resources::networks::name_clashes;
 use shared_api::config::{Map, device};
 use shared_api::exports::Overrides;
 use shared_api::instances::{InstanceKind, InstancePut, InstanceSource, InstancesPost};
@@ -41,12 +39,12 @@ pub async fn import_disk(
     let mut task = task("Creating instance", &draft.project, &draft.name);
     task.may_cancel = true;
     let own = ctx.clone();
-    ctx.operations.spawn(task, move |progress| async move {
+    ctx.operations.spawn(task, move |_| async move {
         let disk = Box::pin(contents.single_disk()).await.map_err(|error| host_error(&error))?;
         build(&own, &draft, &Origin::Disk(disk)).await?;
         drop(contents);
 
-        announce(&own, &draft, &progress).await;
+        announce(&own, &draft);
         Ok(())
     })
 }
@@ -104,10 +102,8 @@ pub(super) async fn check(ctx: &Context, draft: &Draft) -> Result<()> {
 }
 
 /// Publishes the creation of an imported machine and of its volumes.
-pub(super) async fn announce(ctx: &Context, draft: &Draft, progress: &Progress) {
+pub(super) fn announce(ctx: &Context, draft: &Draft) {
     let Draft { who, project, name, disks, .. } = draft;
-    name_clashes::report(ctx, who, &Notes::new(progress), project, name).await;
-
     disks.iter().for_each(|disk| disk.announce(ctx, who));
     ctx.events.lifecycle_in(project, "instance-created", instance_url(project, name), who, None);
 }

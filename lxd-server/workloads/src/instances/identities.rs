@@ -281,14 +281,6 @@ pub fn follow_profile(
     Ok(renewals)
 }
 
-/// Lets cloud-init set the host name of an instance that gets this name.
-pub(super) fn rename(tx: &mut Tx<'_>, row: &instances::Instance, name: &str) -> Result<()> {
-    match row.config.get(CLOUD_INIT_ID).filter(|_| row.name != name) {
-        Some(former) => set_cloud_init_id(tx, row.id, derive(&[former, name])),
-        None => Ok(()),
-    }
-}
-
 /// Returns a UUID that only depends on some texts.
 pub(super) fn derive(texts: &[&str]) -> String {
     let mut bytes = [0; 16];

@@ -59,7 +59,7 @@ pub async fn import_machine(
     let own = ctx.clone();
     ctx.operations.spawn(task, move |progress| async move {
         let draft = Box::pin(incoming.create(&own, &planned, contents)).await?;
-        announce(&own, &draft, &progress).await;
+        announce(&own, &draft);
         incoming.report(&own, &draft, &progress).await
     })
 }

@@ -24,7 +24,6 @@ use lxd_resources::model::names::instance_url;
 use lxd_resources::model::project_limits;
 use lxd_resources::model::projects::Place;
 use lxd_resources::model::root_disk::RootDisk;
-use lxd_resources::networks::name_clashes;
 use shared_api::config::instance::APPLY_TEMPLATE;
 use shared_api::config::{device, interface_names};
 use shared_api::exports::Overrides;
@@ -237,14 +236,6 @@ async fn receive(ctx: &Context, link: &Link, draft: &mut Draft) -> Result<()> {
     Box::pin(build(ctx, draft, &origin)).await?;
     substitutes::report(link.progress(), &draft.name, &found);
     identities::report_released(ctx, draft, &Notes::new(link.progress())).await;
-    name_clashes::report(
-        ctx,
-        &draft.who,
-        &Notes::new(link.progress()),
-        &draft.project,
-        &draft.name,
-    )
-    .await;
     notes.into_iter().for_each(|note| Notes::new(link.progress()).add(note));
 
     draft.disks.iter().for_each(|disk| disk.announce(ctx, &draft.who));

@@ -30,6 +30,7 @@ mod hotplug;
 mod identities;
 mod list;
 mod logs;
+mod loopback_ports;
 mod machine_import;
 mod metadata;
 mod migrated_volumes;
@@ -57,7 +58,6 @@ mod resume;
 mod screen;
 mod shared;
 pub(crate) mod snapshots;
-mod stack_ports;
 pub mod state;
 mod streams;
 mod tenancy;
@@ -96,6 +96,7 @@ pub use hotplug::UsbHotplug;
 pub use identities::{Renewal, follow_profile};
 pub use list::{HostState, count_running, get, here, list, writable};
 pub use logs::{delete_log, list_logs, list_outputs, open_log};
+pub use loopback_ports::LoopbackPorts;
 pub use machine_import::import_machine;
 pub use metadata::{
     MetadataPatch, delete_template, get_metadata, list_templates, read_template, update_metadata,
@@ -122,7 +123,6 @@ pub use snapshots::{
     follow_schedule, get_snapshot, list_snapshots, rename_snapshot, set_snapshot_expiry,
     snapshot_url,
 };
-pub use stack_ports::StackPorts;
 pub use state::change_state;
 
 use base::id::InstanceId;

@@ -1,6 +1,6 @@
 //! Renaming instances.
 
-use super::{available_pool, dependencies, identities, lock_here, task};
+use super::{available_pool, dependencies, lock_here, task};
 use crate::data::claims;
 use base::failpoint::reached;
 use base::id::InstanceId;
@@ -12,7 +12,6 @@ use lxd_member::db::tables::instances;
 use lxd_member::error::{Error, ErrorContext, Kind, Result};
 use lxd_member::events::old_name;
 use lxd_member::jobs::{Finish, Outcome};
-use lxd_member::operations::Notes;
 use lxd_member::volume_names::instance_volume;
 use lxd_resources::model::errors::host_error;
 use lxd_resources::model::expand;
@@ -20,7 +19,6 @@ use lxd_resources::model::locks::{data_lock, name_lock};
 use lxd_resources::model::names::instance_url;
 use lxd_resources::model::project_limits;
 use lxd_resources::model::projects::Place;
-use lxd_resources::networks::name_clashes;
 use lxd_resources::pools::{mounted_pool, no_pool, volume_path};
 use serde::{Deserialize, Serialize};
 use shared_api::name::InstanceName;
@@ -39,7 +37,7 @@ pub async fn rename(ctx: &Context, place: Place<'_>, old: &str, new: &str) -> Re
     let who = place.who.clone();
     let operations = ctx.operations.clone();
     let ctx = ctx.clone();
-    operations.spawn(task, move |progress| async move {
+    operations.spawn(task, move |_| async move {
         let id = found.id;
         let project = &found.project;
         let names =
@@ -60,7 +58,6 @@ pub async fn rename(ctx: &Context, place: Place<'_>, old: &str, new: &str) -> Re
             job.must_finish(RenameInstance { id, old: present.row.name, new }).await
         });
         renamed.await?;
-        name_clashes::report(&ctx, &who, &Notes::new(&progress), project, new.as_str()).await;
 
         let context = old_name(&found.name);
         let source = instance_url(project, new.as_str());
@@ -90,7 +87,6 @@ impl Finish for RenameInstance {
                 failovers::require_kept(tx, id.volume(), node)?;
             }
             instances::rename(tx, id, &new)?;
-            identities::rename(tx, &row, &new)?;
             dependencies::follow_rename(tx, &row, &new)?;
             Ok(Some(row))
         });

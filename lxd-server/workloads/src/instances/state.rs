@@ -258,7 +258,7 @@ pub async fn start(ctx: &Context, id: InstanceId) -> Result<()> {
     }
     ephemeral::keep(ctx, id)?;
     autorestart::arm(ctx, id);
-    let found = super::stack_ports::before_start(ctx, found).await?;
+    let found = super::loopback_ports::before_start(ctx, found).await?;
     let found = addresses::refresh(ctx, found).await?;
     identities::check_start(ctx, &found).await?;
     let devices = Vec::from_iter(found.devices.keys().cloned());

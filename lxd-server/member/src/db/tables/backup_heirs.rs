@@ -43,9 +43,7 @@ pub(super) fn follow_move(tx: &mut Tx<'_>, former: VolumeId, new: VolumeId) -> R
 
 /// Records the heir of an object and of those that it has continued. Does nothing during the upgrade that adds the table.
 pub fn insert(tx: &mut Tx<'_>, former: VolumeId, heir: Heir) -> Result<()> {
-    let exists = "SELECT EXISTS (SELECT 1 FROM sqlite_schema WHERE name = 'backup_heirs')";
-    let exists: bool = tx.fetch_one(sqlx::query_scalar(exists)).context("read the schema")?;
-    if !exists {
+    if !super::has_table(tx, "backup_heirs")? {
         return Ok(());
     }
 

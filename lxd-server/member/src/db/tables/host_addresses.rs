@@ -1,15 +1,13 @@
 //! The addresses of the members' hosts (`nodes_addresses`).
 
+use super::has_table;
 use crate::db::Tx;
 use crate::error::{ErrorContext, Result};
 use base::id::MemberId;
 use std::net::IpAddr;
 
-/// Returns whether the schema has the table. Its step also sets the keys that keep existing bridges open.
-pub fn exist(tx: &mut Tx<'_>) -> Result<bool> {
-    let select = sqlx::query("SELECT 1 FROM main.sqlite_schema WHERE name = 'nodes_addresses'");
-    Ok(tx.fetch_optional(select).context("read the schema")?.is_some())
-}
+/// The table. Its schema step also sets the keys that keep existing bridges open.
+pub const TABLE: &str = "nodes_addresses";
 
 /// Returns the addresses with the node ids of their members.
 pub fn all(tx: &mut Tx<'_>) -> Result<Vec<(MemberId, IpAddr)>> {
@@ -19,8 +17,12 @@ pub fn all(tx: &mut Tx<'_>) -> Result<Vec<(MemberId, IpAddr)>> {
     Ok(rows.into_iter().filter_map(|(node, text)| Some((node, text.parse().ok()?))).collect())
 }
 
-/// Replaces the addresses of a member, if that exists.
+/// Replaces the addresses of a member, if that exists. Does nothing during the upgrade that adds the table.
 pub fn set(tx: &mut Tx<'_>, node: MemberId, addresses: &[IpAddr]) -> Result<()> {
+    if !has_table(tx, TABLE)? {
+        return Ok(());
+    }
+
     let delete = sqlx::query("DELETE FROM nodes_addresses WHERE node_id = ?");
     tx.execute(delete.bind(node)).context("delete the host's addresses")?;
 
@@ -58,7 +60,7 @@ mod tests {
             INSERT INTO networks_config VALUES
                 (1, 0, 'ipv6.nat', 'on'), (3, 0, 'user.compose', 'shop'), (5, 0, 'ipv4.routing', 'false')";
         db.execute(rows).await.unwrap();
-        assert!(!db.read_local(exist).await.unwrap());
+        assert!(!db.read_local(|tx| has_table(tx, TABLE)).await.unwrap());
 
         db.replica().migrate(SCHEMA).await.unwrap();
         let keys = db.read_local(|tx| {
@@ -74,6 +76,6 @@ mod tests {
             "unused ipv4.routing=true",
         ];
         assert_eq!(keys, expected);
-        assert!(db.read_local(exist).await.unwrap());
+        assert!(db.read_local(|tx| has_table(tx, TABLE)).await.unwrap());
     }
 }

@@ -223,6 +223,15 @@ pub fn by_id(tx: &mut Tx<'_>, id: InstanceId) -> Result<Option<Instance>> {
     Ok(all(tx, sqlx::query(AssertSqlSafe(select("instances.id = ?"))).bind(id))?.pop())
 }
 
+/// Returns the instances of a member that have a device which connects to their loopback.
+pub fn with_loopback_ports(tx: &mut Tx<'_>, node: MemberId) -> Result<Vec<InstanceId>> {
+    let query = "SELECT DISTINCT instance_id FROM instances_devices_config
+        JOIN instances_devices ON instances_devices.id = instance_device_id
+        JOIN instances ON instances.id = instance_id AND state = 1 AND node_id = ?
+        WHERE key = 'connect' AND value GLOB '*:127.0.0.1:*'";
+    tx.fetch_all(sqlx::query_scalar(query).bind(node)).context("read the proxies of instances")
+}
+
 /// Returns whether an instance exists and belongs to the member `node`.
 pub fn is_on_member(tx: &mut Tx<'_>, id: InstanceId, node: MemberId) -> Result<bool> {
     Ok(by_id(tx, id)?.is_some_and(|row| row.node == node))

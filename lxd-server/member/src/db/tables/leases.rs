@@ -6,8 +6,7 @@ use jiff::Timestamp;
 
 /// Returns whether leases can have other lengths, which they cannot while a member runs a release without them.
 pub fn have_lengths(tx: &mut Tx<'_>) -> Result<bool> {
-    let query = "SELECT EXISTS (SELECT 1 FROM sqlite_schema WHERE name = 'leases')";
-    tx.fetch_one(sqlx::query_scalar(query)).context("read the schema")
+    super::has_table(tx, "leases")
 }
 
 /// Returns the end of the latest suspension, which may have passed.

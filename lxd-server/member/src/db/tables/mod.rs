@@ -92,6 +92,13 @@ fn json<T: DeserializeOwned>(row: &SqliteRow, column: usize) -> Result<T> {
     serde_json::from_str(text).context("read a column of JSON")
 }
 
+/// Returns whether the schema step with a table has been applied. Unlike the status of the database, the answer holds for
+/// the whole transaction, and caches notice when it changes.
+pub fn has_table(tx: &mut Tx<'_>, name: &str) -> Result<bool> {
+    let select = "SELECT EXISTS (SELECT 1 FROM main.sqlite_schema WHERE name = ?)";
+    tx.fetch_one(sqlx::query_scalar(select).bind(name)).context("read the schema")
+}
+
 /// Encodes ids as the argument of `json_each`.
 fn json_list<T: Serialize>(ids: &BTreeSet<T>) -> Result<String> {
     serde_json::to_string(ids).context("write a list of ids")

@@ -1,6 +1,6 @@
 //! The projects that keep the target addresses of forwards and load balancers (`networks_targets`).
 
-use super::{host_addresses, json_list};
+use super::{has_table, json_list};
 use crate::db::Tx;
 use crate::error::{ErrorContext, Result};
 use std::collections::BTreeSet;
@@ -16,7 +16,7 @@ pub fn project(tx: &mut Tx<'_>, network: i64, address: IpAddr) -> Result<Option<
 
 /// Gives an address to a project. During an upgrade, no project keeps it.
 pub fn set(tx: &mut Tx<'_>, network: i64, address: IpAddr, project: &str) -> Result<()> {
-    if !host_addresses::exist(tx)? {
+    if !has_table(tx, "networks_targets")? {
         return Ok(());
     }
 

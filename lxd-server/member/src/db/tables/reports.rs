@@ -19,8 +19,7 @@ pub struct Report {
 
 /// Returns whether reports can be stored, which they cannot while a member runs a release without them.
 pub fn are_supported(tx: &mut Tx<'_>) -> Result<bool> {
-    let query = "SELECT EXISTS (SELECT 1 FROM sqlite_schema WHERE name = 'instances_reports')";
-    tx.fetch_one(sqlx::query_scalar(query)).context("read the schema")
+    super::has_table(tx, "instances_reports")
 }
 
 /// Returns the report on an instance.

@@ -8,7 +8,7 @@ use crate::model::instance_view::Values;
 use base::id::MemberId;
 use futures::FutureExt;
 use host::network::boundary::{Layout, Published};
-use host::network::{LINK_LOCAL, autoconfigured, hwaddrs};
+use host::network::{hwaddrs, link_local};
 use ipnet::IpNet;
 use lxd_member::context::Context;
 use lxd_member::db::tables::{host_addresses, load_balancers, members, network_forwards};
@@ -85,11 +85,6 @@ pub(super) async fn add_to(
     Ok(())
 }
 
-/// Returns the link-local address of a MAC address. The members record those of their gateways.
-pub(super) fn link_local(hwaddr: [u8; 6]) -> IpAddr {
-    autoconfigured(LINK_LOCAL, hwaddr).into()
-}
-
 async fn publish(ctx: &Context) -> Result<()> {
     if cache::list(ctx, layout::zones).await?.is_empty() {
         return Ok(());
@@ -101,9 +96,8 @@ async fn publish(ctx: &Context) -> Result<()> {
     let mut own = host::network::addresses().await.map_err(|error| host_error(&error))?;
     own.retain(|address| !subnets.iter().any(|subnet| subnet.contains(address)));
     let names = Vec::from_iter(bridges.iter().map(|bridge| bridge.name.as_str()));
-    own.extend(
-        hwaddrs(&names).await.map_err(|error| host_error(&error))?.into_iter().map(link_local),
-    );
+    let gateways = hwaddrs(&names).await.map_err(|error| host_error(&error))?;
+    own.extend(gateways.into_iter().map(|hwaddr| IpAddr::from(link_local(hwaddr))));
 
     let node = ctx.node.id();
     let recorded = cache::list(ctx, recorded).await?;
@@ -112,11 +106,7 @@ async fn publish(ctx: &Context) -> Result<()> {
         return Ok(());
     }
 
-    let written = ctx.db.write_idempotent(|tx| match host_addresses::exist(tx)? {
-        true => host_addresses::set(tx, node, &own),
-        false => Ok(()),
-    });
-    written.await
+    ctx.db.write_idempotent(|tx| host_addresses::set(tx, node, &own)).await
 }
 
 fn recorded(tx: &mut Tx<'_>, _: MemberId) -> Result<Vec<(MemberId, IpAddr)>> {

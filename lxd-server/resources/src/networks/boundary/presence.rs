@@ -1,6 +1,5 @@
 //! The part of an instance that the boundary needs: its interfaces if its project is restricted, and its published ports.
 
-use super::hosts::link_local;
 use super::layout::{self, Zone, is_enclosed, subnet_of};
 use crate::model::expand::{self, Expanded};
 use crate::model::instance_view::Values;
@@ -11,7 +10,7 @@ use base::id::{MemberId, ProjectId};
 use host::instance::{Address, BridgePort, generated_host_name, listeners};
 use host::network::boundary::Nic;
 use host::network::ovn::router_hwaddr;
-use host::network::{LINK_LOCAL, autoconfigured, parse_hwaddr};
+use host::network::{autoconfigured, link_local, parse_hwaddr};
 use ipnet::IpNet;
 use lxd_member::db::Tx;
 use lxd_member::db::tables::addresses::MEMBER_KEY;
@@ -97,7 +96,7 @@ impl Tenant {
                 }
 
                 let Some(hwaddr) = value("hwaddr").and_then(parse_hwaddr) else { continue };
-                if zone.is_filtered && gateways.contains(&link_local(hwaddr)) {
+                if zone.is_filtered && gateways.contains(&link_local(hwaddr).into()) {
                     impostors.insert(name.clone());
                     continue;
                 }
@@ -124,7 +123,8 @@ impl Tenant {
 /// Returns the addresses of the members and the routers, including the link-local ones of their MAC addresses.
 fn gateways(tx: &mut Tx<'_>) -> Result<BTreeSet<IpAddr>> {
     let logical = NETWORKS.list(tx)?.into_iter().filter(|network| ovn::is_logical(&network.kind));
-    let routers = logical.map(|network| link_local(router_hwaddr(network.id, &network.config)));
+    let routers =
+        logical.map(|network| IpAddr::from(link_local(router_hwaddr(network.id, &network.config))));
     Ok(host_addresses::all(tx)?.into_iter().map(|(_, address)| address).chain(routers).collect())
 }
 
@@ -147,7 +147,8 @@ fn derived_addresses(network: &Map, hwaddr: [u8; 6]) -> impl Iterator<Item = IpA
         Some(IpNet::V6(subnet)) => Some(subnet.addr()),
         _ => None,
     };
-    subnet.into_iter().chain([LINK_LOCAL]).map(move |prefix| autoconfigured(prefix, hwaddr).into())
+    let global = subnet.map(|prefix| autoconfigured(prefix, hwaddr));
+    global.into_iter().chain([link_local(hwaddr)]).map(IpAddr::from)
 }
 
 fn assigns_ipv4(network: &Map) -> bool {

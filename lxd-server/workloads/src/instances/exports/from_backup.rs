@@ -39,7 +39,6 @@ use lxd_resources::model::policy::Policy;
 use lxd_resources::model::project_limits;
 use lxd_resources::model::projects::Place;
 use lxd_resources::model::root_disk::{self, RootDisk};
-use lxd_resources::networks::name_clashes;
 use lxd_resources::pools;
 use serde::{Deserialize, Serialize};
 use shared_api::config::instance::{APPLY_TEMPLATE, PARTLY_RESTORED, remove_state_keys};
@@ -72,7 +71,6 @@ pub async fn create(
     let restored = Restored { data, snapshots: Vec::new(), template_event, disk_bytes };
     Box::pin(build(ctx, &draft, &Origin::Backup(Box::new(restored)))).await?;
     identities::report_released(ctx, &draft, &notes).await;
-    name_clashes::report(ctx, place.who, &notes, &draft.project, &draft.name).await;
 
     let source = instance_url(&draft.project, &draft.name);
     ctx.events.lifecycle_in(&draft.project, "instance-created", source, place.who, None);

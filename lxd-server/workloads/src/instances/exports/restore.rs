@@ -18,7 +18,6 @@ use lxd_member::operations::Notes;
 use lxd_resources::model::names::instance_url;
 use lxd_resources::model::projects::{self, Place};
 use lxd_resources::model::{expand, grants, placement};
-use lxd_resources::networks::name_clashes;
 use lxd_resources::pools;
 use shared_api::config::instance::{APPLY_TEMPLATE, EVACUATED_FROM};
 use shared_api::config::usable::changed;
@@ -89,8 +88,6 @@ pub async fn restore_backup(
         built.map_err(|error| error.prefix("Create instance from backup"))?;
         substitutes::report(&progress, &draft.name, &found);
         identities::report_released(&ctx, &draft, &Notes::new(&progress)).await;
-        name_clashes::report(&ctx, &draft.who, &Notes::new(&progress), &draft.project, &draft.name)
-            .await;
         for note in of_proxmox.into_iter().chain(notes) {
             Notes::new(&progress).add(note);
         }

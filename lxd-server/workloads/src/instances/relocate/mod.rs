@@ -31,12 +31,11 @@ use lxd_member::db::tables::replicas;
 use lxd_member::db::tables::scope::Scope;
 use lxd_member::error::{Error, Kind, Result};
 use lxd_member::events::old_name;
-use lxd_member::operations::{NewOperation, Notes};
+use lxd_member::operations::NewOperation;
 use lxd_member::peers::lookup::OtherMember;
 use lxd_resources::model::expand;
 use lxd_resources::model::names::instance_url;
 use lxd_resources::model::projects::{self, Place};
-use lxd_resources::networks::name_clashes;
 use lxd_resources::{owned, pools};
 use serde::{Deserialize, Serialize};
 use shared_api::config::{Effective, setting};
@@ -192,11 +191,7 @@ pub async fn relocate(
         let progress = &progress;
         let relocation =
             Relocation { who: &who, instance, project: &row.project, receiver, live, progress };
-        let name = new.name.clone();
         relocation.run(&ctx, new).await?;
-        if name != row.name || project != row.project {
-            name_clashes::report(&ctx, &who, &Notes::new(progress), &project, &name).await;
-        }
 
         let old = old_name(&row.name);
         ctx.events.lifecycle_only(&project, "instance-renamed", source, &who, Some(old));

@@ -1,4 +1,5 @@
-//! Converts the ports that release 0.5 has connected to the loopback of a service, where each client seemed to be local.
+//! Converts the ports that `lxc compose` and the console of release 0.5 have connected to the loopback of an instance,
+//! where each client seemed to be local.
 //!
 //! Rollbacks, restored backups and earlier clients bring such ports back, so the conversion never ends.
 
@@ -7,7 +8,7 @@ use base::id::InstanceId;
 use futures::FutureExt;
 use lxd_member::access::Caller;
 use lxd_member::context::Context;
-use lxd_member::db::tables::{instances, key_users, network_acls, new_keys};
+use lxd_member::db::tables::{instances, network_acls, new_keys};
 use lxd_member::db::{Tx, new_id};
 use lxd_member::error::Result;
 use lxd_member::tasks::Task;
@@ -16,23 +17,21 @@ use lxd_resources::model::edit::Edit;
 use lxd_resources::model::expand::{self, Expanded};
 use lxd_resources::model::locks::instance_lock;
 use lxd_resources::networks::acls;
-use shared_api::config::stack;
+use shared_api::config::{device, stack};
 use shared_api::networks::{NetworkAcl, NetworkAclPut};
 use std::time::Duration;
 
 /// The task that converts the ports of this member's instances, as soon as all members know published ports.
-pub struct StackPorts;
+pub struct LoopbackPorts;
 
-impl Task<Context> for StackPorts {
+impl Task<Context> for LoopbackPorts {
     const PERIOD: Option<Duration> = Some(Duration::from_secs(5));
 
     async fn run(&mut self, ctx: &Context) -> Result<()> {
         let outdated = cache::list(ctx, |tx, node| {
             let mut ids = Vec::new();
-            for user in key_users::list(tx, stack::DEVICES)? {
-                let row = instances::by_name(tx, &user.project, &user.name)?;
-                let row = row.filter(|row| row.node == node && is_outdated(row));
-                ids.extend(row.map(|row| row.id));
+            for id in instances::with_loopback_ports(tx, node)? {
+                ids.extend(is_outdated(&expand::by_id(tx, id)?).then_some(id));
             }
             Ok(ids)
         });
@@ -44,7 +43,7 @@ impl Task<Context> for StackPorts {
                 if convert(ctx, id).await? { apply::apply(ctx, id, None).await } else { Ok(()) }
             };
             result = result.and(converted.boxed().await.inspect_err(|error| {
-                tracing::warn!(%id, "Could not convert the ports of a stack: {}", error.chain());
+                tracing::warn!(%id, "Could not convert the ports of an instance: {}", error.chain());
             }));
         }
         result
@@ -54,14 +53,16 @@ impl Task<Context> for StackPorts {
 /// Converts the ports of a locked instance that is about to start. After a failure, as without a quorum, the task does it.
 pub(super) async fn before_start(ctx: &Context, found: Expanded) -> Result<Expanded> {
     let id = found.row.id;
-    if is_outdated(&found.row) && convert(ctx, id).boxed().await.unwrap_or(false) {
+    if is_outdated(&found) && convert(ctx, id).boxed().await.unwrap_or(false) {
         return ctx.db.read_local(|tx| expand::by_id(tx, id)).await;
     }
     Ok(found)
 }
 
-fn is_outdated(row: &instances::Instance) -> bool {
-    !stack::converted_ports(&row.config, &row.devices).is_empty()
+fn is_outdated(Expanded { row, devices, .. }: &Expanded) -> bool {
+    // A published port leads to a NIC.
+    let has_nic = devices.values().any(|one| device::get(one, "type") == Some("nic"));
+    has_nic && !stack::converted_ports(&row.config, &row.devices).is_empty()
 }
 
 /// Stores the converted ports of a locked instance, unless a member would not know them. Returns whether it has.
@@ -78,12 +79,12 @@ async fn convert(ctx: &Context, id: InstanceId) -> Result<bool> {
         acls::update(ctx, &Caller::Daemon, &key, |_| Ok(()), edit).boxed().await?;
     }
 
-    let device = new_id();
+    let first_id = new_id();
     let written = ctx.db.write_idempotent(|tx| {
         let mut row = expand::by_id(tx, id)?.row;
         let ports = stack::converted_ports(&row.config, &row.devices);
         row.devices.extend(ports);
-        instances::set_devices(tx, device, &row)
+        instances::set_devices(tx, first_id, &row)
     });
     written.await.map(|()| true)
 }
