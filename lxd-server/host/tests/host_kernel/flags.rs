@@ -234,11 +234,16 @@ fn exports_keep_flags_and_strangers_protect_no_files_of_the_daemon() {
             discard(pool, &copy).await;
             fs::remove_file(file).unwrap();
 
-            for format in [Format::Tar, Format::Files] {
+            // A single volume arrives as a tarball, and one with a snapshot in sections.
+            for parts in [&[None][..], &[Some("taken".to_owned()), None]] {
                 let copy = claim(pool, copy.volume_name());
-                let data = send(pool, &name, format, Base::default()).await.unwrap();
-                let foreign = Incoming::foreign(pool, &copy, format, Limits::default()).await;
-                receive(foreign.unwrap(), &data).await.unwrap();
+                let outgoing = volumes::prepare(pool, &name, parts, ID).await.unwrap();
+                let mut data = Vec::new();
+                outgoing.send(Format::Files, Base::default(), &mut data).await.unwrap();
+
+                let mut foreign = Incoming::foreign(pool, &copy, Limits::default()).await.unwrap();
+                foreign.receive(parts, ID, &data[..]).await.unwrap();
+                foreign.delete().await.unwrap();
                 check();
                 discard(pool, &copy).await;
             }
