@@ -261,7 +261,7 @@ pub struct Health {
     /// The end of the certificate that the member presents to clients.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub certificate_expires_at: Option<Timestamp>,
-    /// The background tasks by name. Only administrators receive them, and earlier releases have none.
+    /// The background tasks by name. Only administrators receive them.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub tasks: BTreeMap<String, TaskStatus>,
 }

@@ -22,9 +22,6 @@ pub const CLUSTER_BACKUP: &str = "cluster_backup";
 /// The extension for the rotation of the members' authority. LXD does not have it.
 pub const KEY_ROTATION: &str = "cluster_key_rotation";
 
-/// The extension for members that only vote. LXD does not have it.
-pub const WITNESS: &str = "clustering_witness";
-
 /// The extension for the protocol of copies between clusters. LXD has another one.
 pub const COPY_BETWEEN_CLUSTERS: &str = "copy_between_clusters";
 
@@ -40,23 +37,11 @@ pub const MACHINE_IMPORT: &str = "instance_machine_import";
 /// The keys `replicas.*`, `protect.policy` and `snapshots.keep`, and the paths below `/1.0/protection`.
 pub const PROTECTION: &str = "instance_protection";
 
-/// The key `cluster.failover_time`, and the suspension of failovers.
-pub const FAILOVER_TIME: &str = "failover_time";
-
 /// The paths below `/1.0/backup-targets`, protection policies, and their keys.
 pub const BACKUP_TARGETS: &str = "backup_targets";
 
 /// The paths below `/1.0/notification-targets`.
 pub const NOTIFICATIONS: &str = "notification_targets";
-
-/// Backups that follow their objects, and the field `cluster` in the choice of a backup.
-pub const BACKUP_IDENTITIES: &str = "backup_identities";
-
-/// Checks of the data in backup targets, and the keys `check.*`.
-pub const BACKUP_CHECKS: &str = "backup_checks";
-
-/// The extension for the state of members, of LXD 5.21.
-pub const MEMBER_STATE: &str = "cluster_member_state";
 
 /// The extension for keys, devices and profiles in the move of an instance, of LXD 5.21.
 pub const MOVE_CONFIG: &str = "instance_move_config";
@@ -336,7 +321,7 @@ pub const ALL: &[&str] = &[
     "remote_token_expiry",
     "cpu_hotplug",
     "network_load_balancer",
-    MEMBER_STATE,
+    "cluster_member_state",
     "storage_pool_source_wipe",
     "disk_io_cache",
     "oidc",
@@ -414,15 +399,15 @@ pub const ALL: &[&str] = &[
     "cluster_history",
     CLUSTER_BACKUP,
     KEY_ROTATION,
-    WITNESS,
+    "clustering_witness",
     COPY_BETWEEN_CLUSTERS,
     BACKUP_STREAMS,
     PROTECTION,
     BACKUP_TARGETS,
     "network_tunnel_encryption",
-    BACKUP_IDENTITIES,
-    BACKUP_CHECKS,
-    FAILOVER_TIME,
+    "backup_identities",
+    "backup_checks",
+    "failover_time",
     "network_floating_addresses",
     "disk_source_shared",
     COPY_VOLUMES,

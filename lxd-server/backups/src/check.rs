@@ -14,7 +14,6 @@ use lxd_member::db::tables::backup_records::{self, Damage, Key, Record};
 use lxd_member::error::Result;
 use lxd_member::operations::Progress;
 use lxd_resources::model::member::cluster_id;
-use lxd_resources::model::schema;
 use shared_api::backups::Backup;
 use shared_api::operations::Operation;
 
@@ -27,11 +26,6 @@ pub(super) struct Verdict {
 /// Checks all data of a repository now.
 pub async fn check(ctx: &Context, who: &Caller, target: &str) -> Result<Operation> {
     duties::request(ctx, who, Access::open(ctx, target).await?, Work::Check)
-}
-
-/// Returns whether checks can have records, which members of earlier releases cannot read.
-pub(super) fn has_records(ctx: &Context) -> bool {
-    schema::require_step(&ctx.db, schema::AFTER_THIRD_RELEASE).is_ok()
 }
 
 /// Checks the next part of a repository's data, or all of it on request, and finds the backups that damage affects.
@@ -75,7 +69,7 @@ pub(super) async fn observe<T, E>(
     backup: &Backup,
     result: std::result::Result<T, E>,
 ) -> std::result::Result<T, E> {
-    if result.is_ok() || access.repository.findings.take().is_none() || !has_records(ctx) {
+    if result.is_ok() || access.repository.findings.take().is_none() {
         return result;
     }
 

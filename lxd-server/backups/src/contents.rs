@@ -12,7 +12,7 @@ use lxd_member::context::Context;
 use lxd_member::db::Tx;
 use lxd_member::db::tables::instances::Instance;
 use lxd_member::db::tables::volumes::{self as table, Volume};
-use lxd_member::db::tables::{backup_heirs, backup_targets, new_keys, projects};
+use lxd_member::db::tables::{backup_heirs, backup_targets, projects};
 use lxd_member::error::{Error, Result};
 use lxd_member::jobs::{Locked, Object};
 use lxd_member::volume_names::instance_volume;
@@ -54,8 +54,8 @@ pub(super) struct Contents {
     /// The instances that can change the files.
     pub users: Vec<InstanceId>,
     pub sources: Vec<Source>,
-    /// Whether the disks are stored in pieces, which members of 0.4 cannot restore. A single volume remains the file
-    /// that `lxc backup restore --file` returns.
+    /// Whether the disks are stored in pieces. A single volume remains the file that
+    /// `lxc backup restore --file` returns.
     pub has_pieces: bool,
     customs: Vec<Volume>,
 }
@@ -277,9 +277,7 @@ impl Contents {
             is_iso: false,
         });
 
-        self.has_pieces = is_block
-            && restic::supports_pieces()
-            && ctx.db.read(new_keys::all_have_fifth_release).await?;
+        self.has_pieces = is_block && restic::supports_pieces();
         Ok(())
     }
 

@@ -212,7 +212,7 @@ async fn run(
     let is_result = matches!(work, Work::Test(_)) && progress.check_cancelled().is_ok();
     let is_interrupted = shared::state(ctx).interruption.is_cancelled();
     let is_unrecorded = done.is_err() && (is_interrupted || !occasion.is_scheduled() && !is_result);
-    if is_unrecorded || matches!(work, Work::Check) && !check::has_records(ctx) {
+    if is_unrecorded {
         return done?.conclude(access);
     }
 

@@ -1,7 +1,7 @@
 //! The warnings about backups in the repository, where a cluster finds them after the loss of its database.
 //!
 //! A flaw is only known after the upload, and an append-only server cannot change the tags of a snapshot. A *notice* is
-//! therefore a second, empty snapshot. It has no type, so earlier releases ignore it.
+//! therefore a second, empty snapshot. It has no type, so it is not listed as a backup.
 
 use super::access::Access;
 use super::catalog::{self, MARK};

@@ -2,7 +2,6 @@
 //! interrupted is done by whichever member owns the object next.
 
 use super::access::Access;
-use super::check;
 use super::contents::Item;
 use super::duties::{self, Occasion, Work};
 use super::runs::{self, Turn};
@@ -230,9 +229,7 @@ async fn plan_targets(ctx: &Context, targets: &[Target]) -> Result<Vec<Planned>>
             Settings::of(&target.config);
         planned.push(Planned::new(target, Work::Backup(Item::Database), database_schedule));
         planned.push(Planned::new(target, Work::Prune, prune_schedule));
-        if check::has_records(ctx) {
-            planned.push(Planned::new(target, Work::Check, check_schedule));
-        }
+        planned.push(Planned::new(target, Work::Check, check_schedule));
     }
     Ok(planned)
 }

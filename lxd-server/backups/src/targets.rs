@@ -11,7 +11,7 @@ use lxd_member::db::tables::backup_targets::{self as table, Target};
 use lxd_member::db::tables::members;
 use lxd_member::error::{Error, Result};
 use lxd_member::peers::lookup;
-use lxd_resources::model::{protect, schema};
+use lxd_resources::model::protect;
 use lxd_workloads::volumes::given_or;
 use shared_api::backups::{self, Reach, Secrets, TargetPut, TargetsPost};
 use shared_api::config::protect::TARGET;
@@ -48,9 +48,6 @@ pub async fn replace(
 ) -> Result<()> {
     let config = checked(config)?;
     let old = ctx.db.read(|tx| find(tx, name)).await?;
-    if config.keys().any(|key| key.starts_with("check.")) {
-        schema::require_step(&ctx.db, schema::AFTER_THIRD_RELEASE)?;
-    }
 
     let changed = |row: Target| Target {
         description: description.clone(),
@@ -139,7 +136,6 @@ async fn open_and_store(ctx: &Context, request: TargetsPost) -> Result<()> {
     }
 
     let TargetsPost { name, url, settings: TargetPut { description, config, secrets } } = request;
-    schema::require_done(&ctx.db)?;
     target::validate_name(&name).map_err(Error::invalid)?;
     restic::check_url(&url).map_err(Error::invalid)?;
     if secrets.password.is_empty() {

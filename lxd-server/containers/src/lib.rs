@@ -99,7 +99,7 @@ pub use files::{
     NewFile,
 };
 pub use flush::{start_writeback, start_writeback_of};
-pub use guard::{Guard, Mark, RetiredGuard};
+pub use guard::{Guard, Mark};
 pub use inspection::{Inspection, inspect};
 pub use interfaces::{Counters, Interface};
 pub use isolation::{Access, Confinement, Isolation};

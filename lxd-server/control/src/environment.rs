@@ -4,13 +4,11 @@
 use host::instance::Runtime;
 use host::{facts, network, resources, storage};
 use lxd_member::context::Context;
-use lxd_member::db::tables::{new_keys, objects};
+use lxd_member::db::tables::{objects, preceding};
 use lxd_member::error::{ErrorContext, Result};
 use lxd_member::release;
 use lxd_resources::model::member;
-use lxd_resources::model::schema;
 use shared_api::architecture::Architecture;
-use shared_api::extensions;
 use shared_api::instances::InstanceKind;
 use shared_api::resources::Resources;
 use shared_api::server::{Environment, StorageDriver};
@@ -19,30 +17,11 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::LazyLock;
 
-/// The extensions whose fields an owner of the second release ignores. It would report success for a push that it has
-/// not sent, and the client of a move would then delete the original.
-const AFTER_SECOND_RELEASE: [&str; 7] = [
-    "container_push",
-    "container_push_target",
-    "instance_project_move",
-    extensions::BACKUP_STREAMS,
-    extensions::COPY_BETWEEN_CLUSTERS,
-    extensions::MOVE_CONFIG,
-    extensions::PROTECTION,
-];
-
-/// The extensions whose fields an owner of the fifth release ignores. Its exports would lack volumes without a warning,
-/// and its dry runs would restore.
-const AFTER_FIFTH_RELEASE: [&str; 2] = [extensions::EXPORT_VOLUMES, extensions::RESTORE_DRY_RUN];
-
 /// Returns the API extensions that clients can use, whichever member their request is forwarded to.
 pub async fn usable_extensions(ctx: &Context) -> impl Iterator<Item = &'static str> {
-    let is_upgraded = schema::require_step(&ctx.db, schema::AFTER_SECOND_RELEASE).is_ok();
-    let has_sixth = ctx.db.read_local(new_keys::all_have_sixth_release).await.unwrap_or(true);
-
+    let is_upgraded = ctx.db.read_local(preceding::is_gone).await.unwrap_or(true);
     release::extensions()
-        .filter(move |name| is_upgraded || !AFTER_SECOND_RELEASE.contains(name))
-        .filter(move |name| has_sixth || !AFTER_FIFTH_RELEASE.contains(name))
+        .filter(move |name| is_upgraded || !preceding::IGNORED_EXTENSIONS.contains(name))
 }
 
 /// Returns the hardware of this host.

@@ -18,7 +18,7 @@ use rustix::fs::OFlags;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::spec::{Blueprint, Cache, Configuration, Device, Devices, Disk};
+use crate::spec::{Blueprint, Cache, Configuration, Device, Disk};
 
 pub(crate) const SOCKET: &str = "/run/control";
 
@@ -40,8 +40,6 @@ pub enum Request {
     /// Applies a configuration and the lengths of the disks, and returns an [`Outcome`]. The first such request starts
     /// the guest.
     Configure(Box<Configuration>),
-    /// The form of [`Self::Configure`] for supervisors of release 0.4.
-    Devices(Devices),
     /// Stops the processors and the clock of the guest, and completes its writes.
     Pause,
     Resume,
@@ -139,7 +137,7 @@ impl Request {
         socket.write_all(&u32::try_from(text.len()).map_err(Error::other)?.to_be_bytes())?;
         socket.write_all(&text)?;
         for (name, device) in self.devices_with_files() {
-            let file = self.open(device).map_err(|error| failed("open", name, &error))?;
+            let file = open(device).map_err(|error| failed("open", name, &error))?;
             descriptors::send(&socket, &[file.as_fd()])?;
         }
         if let Some(stream) = stream {
@@ -158,19 +156,10 @@ impl Request {
             Self::Configure(configuration) | Self::Arrive { configuration, .. } => {
                 Some(&configuration.devices)
             }
-            Self::Devices(devices) => Some(devices),
             _ => None,
         };
         let devices = devices.into_iter().flatten();
         devices.filter(|(_, device)| matches!(device, Device::Disk(_) | Device::Usb(_)))
-    }
-
-    fn open(&self, device: &Device) -> Result<File> {
-        match device {
-            Device::Disk(disk) => open_disk(disk, !matches!(self, Self::Devices(_))),
-            Device::Usb(usb) => File::options().read(true).write(true).open(&usb.source),
-            _ => Err(ErrorKind::InvalidInput.into()),
-        }
     }
 }
 
@@ -216,14 +205,22 @@ pub(crate) fn failed(verb: &str, device: &str, error: &Error) -> Error {
     Error::other(format!("Failed to {verb} device \"{device}\": {error}"))
 }
 
-/// Opens a disk for direct I/O if it asks for that, and both its file and the supervisor support it.
-fn open_disk(disk: &Disk, may_be_direct: bool) -> Result<File> {
+fn open(device: &Device) -> Result<File> {
+    match device {
+        Device::Disk(disk) => open_disk(disk),
+        Device::Usb(usb) => File::options().read(true).write(true).open(&usb.source),
+        _ => Err(ErrorKind::InvalidInput.into()),
+    }
+}
+
+/// Opens a disk for direct I/O if it asks for that, and its file supports it.
+fn open_disk(disk: &Disk) -> Result<File> {
     let mut options = File::options();
     options.read(true).write(disk.medium.is_writable());
     let cached = options.open(&disk.source)?;
 
     let is_aligned = cached.metadata()?.len().is_multiple_of(SECTOR_BYTES_MAX);
-    if !(may_be_direct && disk.cache == Cache::Direct && is_aligned) {
+    if !(disk.cache == Cache::Direct && is_aligned) {
         return Ok(cached);
     }
     let direct = options.custom_flags(OFlags::DIRECT.bits().cast_signed()).open(&disk.source);

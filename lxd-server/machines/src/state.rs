@@ -37,7 +37,7 @@ pub struct State {
     pub report: Option<Report>,
     /// The interfaces that `qemu-guest-agent` reports while our agent is not connected.
     pub interfaces: Vec<Interface>,
-    /// The present size. Supervisors of release 0.4 report none, and know no pending changes.
+    /// The present size. It is unknown if release 0.4 has started the machine.
     pub size: Option<Size>,
     pub pending: Pending,
 }

@@ -9,13 +9,13 @@ use lxd_member::access::Caller;
 use lxd_member::context::{Context, FeatureState};
 use lxd_member::db::tables::{config, instances, members};
 use lxd_member::db::{Tx, staleness};
-use lxd_member::error::{Error, Kind, Result};
+use lxd_member::error::{Error, Result};
 use lxd_member::peers::lookup;
 use lxd_resources::model::expand::{self, Expanded};
 use lxd_resources::networks::probe;
 use lxd_workloads::projects;
 use shared_api::cluster::MemberState;
-use shared_api::doctor::{self, Facts, Instance, Observed, Unobserved};
+use shared_api::doctor::{self, Facts, Instance, Observed};
 use shared_api::health::{Finding, TunnelReport};
 use shared_api::paths;
 use std::collections::BTreeMap;
@@ -81,7 +81,7 @@ async fn collect(ctx: &Context, who: &Caller) -> Result<Facts> {
     // Each of these can wait for a silent member.
     let (states, tunnels, protection) = tokio::join!(
         join_all(names.iter().map(|name| observe(ctx, who, name))),
-        Box::pin(tunnels(ctx)),
+        Box::pin(tunnels(ctx, TUNNELS_AGE_MAX)),
         Box::pin(protection::list(ctx, who, None, None)),
     );
 
@@ -98,15 +98,16 @@ async fn collect(ctx: &Context, who: &Caller) -> Result<Facts> {
     })
 }
 
-/// Returns a recent measurement of the tunnels from a time with the present members and connections.
-async fn tunnels(ctx: &Context) -> Result<TunnelReport> {
+/// Returns a measurement of the tunnels that is younger than `age_max`, from a time with the present members and
+/// connections. The findings reuse it.
+pub async fn tunnels(ctx: &Context, age_max: Duration) -> Result<TunnelReport> {
     let mut latest = ctx.state::<State>().0.lock().await;
     let names = names(ctx).await?;
     let connected = Vec::from_iter(lookup::answering(ctx).await?.iter().map(|member| member.id));
     if let Some(latest) = &*latest
         && latest.names == names
         && latest.connected == connected
-        && latest.taken.elapsed() < TUNNELS_AGE_MAX
+        && latest.taken.elapsed() < age_max
     {
         return Ok(latest.report.clone());
     }
@@ -118,11 +119,8 @@ async fn tunnels(ctx: &Context) -> Result<TunnelReport> {
     Ok(report)
 }
 
-async fn observe(ctx: &Context, who: &Caller, name: &str) -> Result<Observed, Unobserved> {
-    let mut state = state(ctx, name).await.map_err(|error| match error.kind {
-        Kind::NotFound => Unobserved::FirstRelease,
-        _ => Unobserved::Failed(error.message),
-    })?;
+async fn observe(ctx: &Context, who: &Caller, name: &str) -> Result<Observed, String> {
+    let mut state = state(ctx, name).await.map_err(|error| error.message)?;
 
     if !who.is_admin() {
         for task in state.health.tasks.values_mut() {

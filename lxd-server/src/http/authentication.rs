@@ -141,7 +141,7 @@ async fn caller(
         Peer::Tls { address, certificate } => (*address, certificate),
     };
 
-    // A member of an earlier release passes on the headers of its client.
+    // The caller of a forwarded request is the one that the member names.
     let is_forwarded = headers.contains_key(FORWARDED_ADDRESS);
     let token = bearer::token(headers).filter(|_| !is_forwarded);
     let log_in = |token| Box::pin(token_holder(state, token, address, age_max, headers));

@@ -53,7 +53,6 @@ pub(super) async fn forward(
     mut request: Request,
 ) -> Result<Response> {
     if who.is_read_only() {
-        // A member of an earlier release ignores the header, and serves the creator of the session.
         if !request.method().is_safe() {
             return Err(not_authorized());
         }

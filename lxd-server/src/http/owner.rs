@@ -19,7 +19,7 @@ use lxd_member::context::Context;
 use lxd_member::error::{ErrorContext, Result};
 use lxd_member::peers::lookup::{self, OtherMember};
 use lxd_reports::metrics;
-use lxd_resources::model::{member, schema};
+use lxd_resources::model::member;
 use lxd_resources::owned;
 use lxd_workloads::data::stored;
 use lxd_workloads::volumes;
@@ -165,13 +165,7 @@ impl Arrival {
             Owner::Operation | Owner::OperationSocket => {
                 // The handler rejects invalid ids.
                 let Ok(id) = self.name().await?.parse() else { return Ok(None) };
-                let owner = owned::operation_owner(ctx, id).await?;
-
-                // A member of an earlier release would reveal the secrets of sockets.
-                if owner.is_some() && self.who.is_read_only() {
-                    schema::require_done(&ctx.db)?;
-                }
-                Ok(owner)
+                owned::operation_owner(ctx, id).await
             }
             Owner::ChosenBy(choose) => choose(self).await,
         }

@@ -10,7 +10,6 @@ use lxd_member::db::tables::requests::{self, Runner, Stored};
 use lxd_member::error::{Error, ErrorContext, Kind, Result};
 use lxd_member::peers::{Method, Remote, lookup};
 use lxd_member::tasks::Task;
-use lxd_resources::model::schema;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -78,9 +77,8 @@ impl Default for RunningRequests {
 ///
 /// # Errors
 /// Mismatch if the key was used for another request. Busy if too many requests are recorded for this caller.
-/// Conflict if the request is still in progress. Unavailable while the members are being upgraded.
+/// Conflict if the request is still in progress.
 pub async fn begin(ctx: &Context, running: &RunningRequests, request: &Request) -> Result<Start> {
-    schema::require_step(&ctx.db, schema::REQUESTS)?;
     let deadline = Instant::now() + limits::JOIN_REQUEST_TIMEOUT;
     let guard = running.register(request, deadline).await?;
     let own = Runner { node: ctx.node.id(), run: running.run };

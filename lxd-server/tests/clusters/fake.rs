@@ -97,8 +97,6 @@ pub(super) enum Fault {
     Processor,
     /// The processor lacks a feature that shared CPUs can have.
     Features,
-    /// Release 0.4 has started the machines.
-    EarlierSupervisor,
 }
 
 impl Hosts {

@@ -21,10 +21,10 @@ use lxd_resources::everywhere::Patch;
 use lxd_resources::model::edit::Edit;
 use lxd_resources::model::links::{self, Change, Named, Referent};
 use lxd_resources::model::projects::{Place, find, id, url};
-use lxd_resources::model::{names, policy, project_limits, protect, schema};
+use lxd_resources::model::{names, policy, project_limits, protect};
 use lxd_resources::networks::scoped;
 use lxd_resources::pools::require_usable;
-use shared_api::config::project::{FEATURES, INITIAL, NETWORKS, PROFILES, has, validate};
+use shared_api::config::project::{FEATURES, INITIAL, PROFILES, has, validate};
 use shared_api::config::{Devices, Map, usable};
 use shared_api::name::ProjectName;
 use shared_api::operations::Operation;
@@ -99,7 +99,6 @@ pub async fn create(ctx: &Context, who: &Caller, request: ProjectsPost) -> Resul
     let devices = initial_devices(&request)?;
     let ProjectsPost { config, description, name, storage, .. } = request;
     let new = &projects::Project { id: ProjectId::random(), name, description, config };
-    require_upgraded(&ctx.db, new)?;
     let profile = new_id();
     let write = ctx.db.write("create", |tx| {
         protect::check_names(tx, &new.config)?;
@@ -165,7 +164,6 @@ pub async fn update(
         check_change(&name, &old.config, &config)?;
         protect::check_names(tx, &usable::changed(&old.config, &config))?;
         let new = projects::Project { id, name, description, config };
-        require_upgraded(&ctx.db, &new)?;
         switch_features(tx, &old.config, &new, profile)?;
         policy::check_contents(tx, &present, &new)?;
         project_limits::check_change(tx, &old.config, &new)?;
@@ -247,14 +245,6 @@ fn merge(mut present: ProjectPut, patch: Patch) -> ProjectPut {
     ProjectPut {
         config: present.config,
         description: patch.description.unwrap_or(present.description),
-    }
-}
-
-/// Rejects a project with its own networks while members of earlier releases would resolve its names in `default`.
-fn require_upgraded(db: &Database, project: &projects::Project) -> Result<()> {
-    match project.id != projects::DEFAULT && has(&project.config, NETWORKS) {
-        true => schema::require_step(db, schema::AFTER_SECOND_RELEASE),
-        false => Ok(()),
     }
 }
 

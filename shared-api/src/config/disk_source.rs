@@ -49,7 +49,7 @@ pub fn keep_copied(name: &str, own: &Devices, devices: &mut Devices) {
 }
 
 /// Returns whether a disk has one of these sources, which only containers support.
-pub fn needs_container(disk: &Map) -> bool {
+pub(super) fn needs_container(disk: &Map) -> bool {
     is_tmpfs(disk) || subpath(disk).is_some()
 }
 

@@ -5,8 +5,6 @@
 use std::borrow::Cow;
 use std::time::Duration;
 
-use super::{instance, load_balancer, notification, server};
-
 /// The unit of a plain number in a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Unit {
@@ -45,13 +43,6 @@ pub fn parse_interval(value: &str) -> Option<Duration> {
     Some(Duration::from_secs(number.parse::<u64>().ok()?.saturating_mul(seconds)))
 }
 
-/// Returns whether a key that counts time has a duration instead of a plain number.
-pub fn replaces_number(name: &str, value: &str) -> bool {
-    let tables = [instance::KEYS, load_balancer::KEYS, server::KEYS];
-    let mut keys = tables.iter().chain(notification::ALL).copied().flatten();
-    with_unit(value).is_some() && keys.any(|key| key.name == name && key.unit.is_some())
-}
-
 fn with_unit(value: &str) -> Option<Duration> {
     parse_interval(value).filter(|_| value.ends_with(char::is_alphabetic))
 }
@@ -69,7 +60,6 @@ mod tests {
             let named = [SECONDS, MINUTES, HOURS, DAYS].into_iter().find(is_named);
 
             assert_eq!(key.unit, named, "{}", key.name);
-            assert_eq!(replaces_number(key.name, "1d"), named.is_some(), "{}", key.name);
         }
     }
 

@@ -89,7 +89,7 @@ pub(super) fn time(value: &str) -> Checked {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::network::{needs_upgrade, validate};
+    use crate::config::network::validate;
 
     fn config(words: &str) -> Map {
         let pairs = words.split_whitespace().map(|word| word.split_once('=').unwrap());
@@ -140,13 +140,6 @@ mod tests {
             let config = config(&format!("{BY_DEFAULT}=true {words}"));
             validate("blue", "bridge", &config).unwrap();
             assert_eq!(is_enabled(&config), is_encrypted, "{words}");
-        }
-    }
-
-    #[test]
-    fn the_keys_wait_for_the_upgrade_with_any_value() {
-        for key in [ENCRYPTION, PUBLIC_KEYS, KEY_EXPIRY] {
-            assert!(needs_upgrade(&Map::from([(key.to_owned(), "false".to_owned())])), "{key}");
         }
     }
 }

@@ -22,19 +22,6 @@ const REQUIRES_BIOS: &str = "requirements.csm";
 const REQUIRES_SECURE_BOOT: &str = "requirements.secureboot";
 const REQUIRES_OS: &str = "requirements.os";
 
-/// The keys that only change while a machine of release 0.4 is stopped.
-const FIXED_KEYS: [&str; 9] = [
-    BOOT_MODE,
-    CPU,
-    OS,
-    super::hardware::VERSION,
-    "limits.cpu",
-    "limits.memory",
-    RAW_QEMU,
-    setting::instance::SECURITY_CSM.name,
-    setting::instance::SECURITY_SECUREBOOT.name,
-];
-
 /// The memory of a machine without `limits.memory`, as in LXD.
 const DEFAULT_MEMORY: Memory = Memory::Bytes(1 << 30);
 
@@ -178,27 +165,6 @@ pub fn check_own_keys(kind: InstanceKind, config: &Map) -> Result<(), Invalid> {
         }
     }
     Ok(())
-}
-
-/// Rejects the changed keys and devices that a machine neither applies nor lists as pending if release 0.4 has started it.
-pub fn check_live<'a>(
-    keys: impl IntoIterator<Item = &'a String>,
-    mut devices: impl Iterator<Item = &'a Map>,
-) -> Result<(), Invalid> {
-    if let Some(key) = keys.into_iter().find(|key| FIXED_KEYS.contains(&key.as_str())) {
-        return Err(Invalid::new(format_args!(
-            "Key \"{key}\" cannot be updated when VM is running"
-        )));
-    }
-
-    let is_new = |device: &Map| {
-        matches!(get(device, "type"), Some("gpu" | "pci" | "tpm" | "usb"))
-            || matches!(get(device, "io.bus"), Some("e1000e" | "sata" | "vmxnet3"))
-    };
-    match devices.any(is_new) {
-        true => Err(Invalid::new("This device cannot be changed when VM is running")),
-        false => Ok(()),
-    }
 }
 
 fn of_image<'a>(config: &'a Map, property: &str) -> Option<&'a str> {

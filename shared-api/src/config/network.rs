@@ -232,13 +232,6 @@ pub fn subnet<'a>(config: &'a Map, family: &str) -> Option<&'a str> {
     }
 }
 
-/// Returns whether members of earlier releases would misread these keys.
-pub fn needs_upgrade(config: &Map) -> bool {
-    let is_new =
-        |key| ovn::is_uplink_key(key) || [ENCRYPTION, KEY_EXPIRY, PUBLIC_KEYS].contains(&key);
-    config.keys().map(String::as_str).any(is_new) || fan::is_enabled(config)
-}
-
 /// Returns the keys that have their own value on each member.
 pub fn member_keys() -> impl Iterator<Item = &'static str> {
     ALL.iter().copied().flatten().filter(|key| key.scope == Scope::Local).map(|key| key.name)

@@ -123,13 +123,6 @@ pub fn addresses(config: &Map, key: &str) -> Vec<IpAddr> {
     items(config, key).filter_map(|item| item.parse().ok()).collect()
 }
 
-/// Returns whether a key of a bridge or a physical network only serves OVN networks.
-pub(super) fn is_uplink_key(key: &str) -> bool {
-    let ends = [".ovn.ranges", ".routes.anycast"];
-    ["dns.nameservers", "ipv4.gateway", "ipv6.gateway", "ovn.ingress_mode"].contains(&key)
-        || ends.iter().any(|end| key.ends_with(end)) && !key.starts_with("user.")
-}
-
 /// Checks the keys of an OVN network that depend on each other.
 pub(super) fn check(name: &str, config: &Map) -> Result<(), Invalid> {
     check_dhcp_ranges(config, "ipv4")

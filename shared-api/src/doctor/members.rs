@@ -1,6 +1,6 @@
 //! The checks of the members, their connections and their daemons.
 
-use super::{Facts, Unobserved};
+use super::Facts;
 use crate::cluster::Member;
 use crate::health::{
     self, Code, DISK_MAX, Finding, Guarding, LAG_MAX, Method, Outage, Remedy, Trouble, percent,
@@ -14,8 +14,7 @@ pub(super) fn majority(facts: &Facts) -> Option<Finding> {
     let has_role = |member: &Member, role: &str| member.roles.iter().any(|one| one == role);
     let voters = facts.members.iter().filter(|member| has_role(member, "database"));
     let voters: Vec<&str> = voters.map(|member| member.server_name.as_str()).collect();
-    let responds = |name: &str| facts.observed(name).is_some() || has_no_state(facts, name);
-    let responding = voters.iter().filter(|name| responds(name)).count();
+    let responding = voters.iter().filter(|name| facts.observed(name).is_some()).count();
     if facts.members.is_empty() || 2 * responding > voters.len() {
         return None;
     }
@@ -37,23 +36,16 @@ pub(super) fn outage(facts: &Facts, member: &Member) -> Option<Outage> {
 
     let trouble = match &facts.states[name] {
         _ if member.is_unreachable() => Trouble::Unreachable(address(member).to_owned()),
-        Err(Unobserved::Failed(_)) if is_offline => Trouble::Silent(message.clone()),
-        Err(Unobserved::Failed(reason)) => Trouble::Silent(reason.clone()),
+        Err(_) if is_offline => Trouble::Silent(message.clone()),
+        Err(reason) => Trouble::Silent(reason.clone()),
         Ok(_) if is_offline => full_disk(facts, name).unwrap_or(Trouble::Database(message.clone())),
-        Ok(_) | Err(Unobserved::FirstRelease) => return None,
+        Ok(_) => return None,
     };
     Some(Outage { member: name.clone(), trouble })
 }
 
 /// Reports the conditions of a member that still takes part in the cluster.
 pub(super) fn condition(facts: &Facts, name: &str) -> Option<Finding> {
-    if has_no_state(facts, name) {
-        let problem = format!("{name} runs an earlier release, which cannot be checked");
-        let purpose = format!("On {name}, install the new release, then");
-        let remedy = Remedy::command(purpose, "systemctl restart lxd");
-        return Some(about(name, Code::MemberOutdated, problem, remedy));
-    }
-
     let trouble = full_disk(facts, name)?;
     Some(Outage { member: name.to_owned(), trouble }.finding())
 }
@@ -174,11 +166,6 @@ pub(super) fn tasks(facts: &Facts, member: &str) -> Vec<Finding> {
 
 fn about(member: &str, code: Code, problem: String, remedy: Remedy) -> Finding {
     Finding::new(code, problem).about(paths::cluster_member(member)).with([remedy])
-}
-
-/// Returns whether a member responds, but runs the first release, which does not report its state.
-fn has_no_state(facts: &Facts, name: &str) -> bool {
-    matches!(facts.states.get(name), Some(Err(Unobserved::FirstRelease)))
 }
 
 fn full_disk(facts: &Facts, name: &str) -> Option<Trouble> {

@@ -1,4 +1,4 @@
-//! The checks of `lxc cluster doctor` and `/1.0/cluster/doctor`, which each collect the facts themselves.
+//! The checks of `/1.0/cluster/doctor`, whose findings `lxc cluster doctor` prints.
 
 mod checks;
 mod members;
@@ -9,10 +9,9 @@ mod tests;
 use std::collections::BTreeMap;
 
 use jiff::Timestamp;
-use serde::Deserialize;
 
 use crate::cluster::{Member, MemberState};
-use crate::config::{self, Devices, Effective, Map, setting};
+use crate::config::{Devices, Effective, Map, setting};
 use crate::health::TunnelReport;
 use crate::projects::Project;
 use crate::protection::Protection;
@@ -23,8 +22,8 @@ pub use checks::{check, unchecked};
 pub struct Facts {
     /// The members, of which a standalone server has none.
     pub members: Vec<Member>,
-    /// The state of each member by name.
-    pub states: BTreeMap<String, Result<Observed, Unobserved>>,
+    /// The state of each member by name, or the error of the request.
+    pub states: BTreeMap<String, Result<Observed, String>>,
     /// The end of the certificate of the cluster.
     pub certificate_end: Option<Timestamp>,
     pub warnings: Vec<Warning>,
@@ -37,31 +36,20 @@ pub struct Facts {
 }
 
 /// The part of an instance that is needed.
-#[derive(Default, Deserialize)]
-#[serde(default)]
+#[derive(Default)]
 pub struct Instance {
     pub name: String,
     pub project: String,
     pub location: String,
-    #[serde(deserialize_with = "config::lenient")]
     pub expanded_config: Map,
-    #[serde(deserialize_with = "config::lenient_devices")]
     pub expanded_devices: Devices,
 }
 
 /// The answer of a member.
 pub struct Observed {
     pub state: MemberState,
-    /// Seconds by which the member's clock is ahead of the clock of this machine.
+    /// Seconds by which the member's clock is ahead of that of this one.
     pub ahead: i64,
-}
-
-/// The reason why the state of a member is unknown.
-pub enum Unobserved {
-    /// The member runs the first release, which does not have the route.
-    FirstRelease,
-    /// The request failed with this error.
-    Failed(String),
 }
 
 impl Observed {

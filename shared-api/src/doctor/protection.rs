@@ -51,7 +51,7 @@ fn report(facts: &Facts, one: &Protection, finding: &Finding) -> Option<Finding>
         return None;
     }
 
-    // A server of an earlier release names no causes.
+    // The doctor may notice the silence of a member before the status does.
     let is_down = facts.states.get(&one.location).is_some_and(Result::is_err);
     Some(Finding {
         problem: format!("{subject}: {}", finding.problem),

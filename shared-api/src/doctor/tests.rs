@@ -3,7 +3,7 @@
 use jiff::{Timestamp, ToSpan};
 
 use super::checks::{check, unchecked};
-use super::{Facts, Observed, Unobserved};
+use super::{Facts, Observed};
 use crate::backups::Kind;
 use crate::cluster::{Health, Member, MemberState};
 use crate::health::{Assessment, Circumstances, Code, TunnelReport};
@@ -83,7 +83,7 @@ fn unmeasured_tunnels_are_reported_unless_a_member_is_silent() {
     let mut facts = Facts { tunnels: TunnelReport::failed("busy"), ..healthy() };
     assert_eq!(unchecked(&facts)[0].problem, "Not checked: the tunnels between the members (busy)");
 
-    facts.states.insert("node3".to_owned(), Err(Unobserved::Failed("timeout".to_owned())));
+    facts.states.insert("node3".to_owned(), Err("timeout".to_owned()));
     assert!(unchecked(&facts).is_empty());
 }
 
@@ -120,26 +120,27 @@ fn a_standalone_server_is_checked_by_its_warnings() {
 }
 
 #[test]
-fn members_of_the_first_release_are_not_reported_as_down() {
-    let mut facts = healthy();
-    for name in ["node2", "node3"] {
-        facts.states.insert(name.to_owned(), Err(Unobserved::FirstRelease));
-    }
-    let expected = ["node2", "node3"]
-        .map(|name| format!("{name} runs an earlier release, which cannot be checked"));
+fn obstacles_and_failing_backups_are_reported_but_unprotected_instances_are_not() {
+    let gpu = Protection { obstacle: "It has hardware of the host".to_owned(), ..protected("gpu") };
+    let late =
+        Protection { backup_problems: vec!["The backup is late".to_owned()], ..protected("db") };
+    let plain = Protection { unprotected: true, ..Protection::default() };
+
+    let facts = Facts { protection: vec![gpu, late, plain], ..healthy() };
+    let expected = ["gpu cannot fail over: It has hardware of the host", "db: The backup is late"];
     assert_eq!(problems(&facts), expected);
 }
 
 #[test]
 fn members_that_are_down_are_named_with_their_instances() {
     let mut facts = healthy();
-    facts.states.insert("node3".to_owned(), Err(Unobserved::Failed("no response".to_owned())));
+    facts.states.insert("node3".to_owned(), Err("no response".to_owned()));
     let elsewhere = Protection { location: "node1".to_owned(), ..protected("db") };
     facts.protection = vec![protected("web"), elsewhere];
     assert_eq!(problems(&facts), ["node3 does not respond: no response"]);
     assert!(matches!(&check(&facts, NOW)[0].instances[..], [only] if only.name == "web"));
 
-    facts.states.insert("node2".to_owned(), Err(Unobserved::Failed("no response".to_owned())));
+    facts.states.insert("node2".to_owned(), Err("no response".to_owned()));
     assert_eq!(problems(&facts)[0], "The cluster has no majority: 1 of 3 voters respond");
 }
 
@@ -275,7 +276,7 @@ fn outages_name_the_commands_for_instances_with_replicas() {
     let mut facts = healthy();
     facts.protection = vec![protected("web")];
     for name in ["node2", "node3"] {
-        facts.states.insert(name.to_owned(), Err(Unobserved::Failed("no response".to_owned())));
+        facts.states.insert(name.to_owned(), Err("no response".to_owned()));
     }
     let findings = check(&facts, NOW);
     assert!(findings[0].solution.ends_with("lxc protect keep-running"));
@@ -300,7 +301,7 @@ fn only_a_former_owner_that_is_down_has_to_be_started() {
     assert!(!advises(&facts, "start lxd there"));
     assert!(advises(&facts, "lxc storage list"));
 
-    facts.states.insert("node1".to_owned(), Err(Unobserved::Failed("no response".to_owned())));
+    facts.states.insert("node1".to_owned(), Err("no response".to_owned()));
     assert!(advises(&facts, "When node1 returns, look for its newer data"));
     assert!(!advises(&facts, "lxc storage list"));
 }
@@ -316,7 +317,7 @@ fn an_outage_only_takes_in_the_problems_that_it_causes() {
     let mut facts = Facts { protection: vec![web], ..healthy() };
     assert_eq!(problems(&facts).len(), 2);
 
-    facts.states.insert("node1".to_owned(), Err(Unobserved::Failed("no response".to_owned())));
+    facts.states.insert("node1".to_owned(), Err("no response".to_owned()));
     let expected =
         ["node1 does not respond: no response", "web is not fully protected: A round has failed"];
     assert_eq!(problems(&facts), expected);

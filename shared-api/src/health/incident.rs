@@ -107,7 +107,7 @@ impl<'a> Account<'a> {
         for &instance in &self.protection {
             let Some(failover) = &instance.last_failover else { continue };
 
-            // A server of an earlier release only records the acknowledgement in the warning.
+            // Earlier releases have only recorded the acknowledgement in the warning.
             let status = || self.warning_about(instance).map(|warning| warning.status);
             if failover.is_reported(self.now) && status() != Some(Status::Acknowledged) {
                 let moved = by_member.entry(failover.from.as_str()).or_default();

@@ -9,7 +9,7 @@ use tests::releases::{Release, interface, scenarios, stored};
 /// Upgrade clusters of each release in CONTRIBUTING.md
 #[derive(Parser)]
 struct Arguments {
-    /// Run only scenarios whose name, such as "be8298b one-by-one", contains this text
+    /// Run only scenarios whose name, such as "be8298b all-at-once", contains this text
     #[arg(long, default_value = "")]
     only: String,
     /// Write the data directories and interfaces in tests/releases instead
@@ -22,9 +22,13 @@ fn main() -> Result<()> {
     let arguments = Arguments::parse();
     let recording: [(&str, scenarios::Scenario); 2] =
         [("data", stored::record), ("interface", interface::record)];
-    let chosen = if arguments.record { &recording[..] } else { &scenarios::ALL[..] };
     let mut outcomes = Vec::new();
     for release in Release::all()? {
+        let chosen: &[_] = match release.is_preceding()? {
+            _ if arguments.record => &recording,
+            true => &scenarios::PRECEDING,
+            false => &scenarios::EARLIER,
+        };
         for (name, scenario) in chosen {
             let name = format!("{release} {name}");
             let start = Instant::now();

@@ -41,6 +41,11 @@ impl Release {
         Ok(all)
     }
 
+    /// Returns whether its members can serve beside those of the present code.
+    pub fn is_preceding(self) -> Result<bool> {
+        Ok(Self::all()?.last() == Some(&self))
+    }
+
     /// Returns the folder in which `tests/run upgrade` keeps `lxd` and `lxc` of this release.
     pub fn programs(self) -> Result<PathBuf> {
         Ok(built()?.with_file_name("releases").join(self.to_string()))

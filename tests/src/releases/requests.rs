@@ -82,8 +82,7 @@ const INSTANCES: &str = "
     cluster upgrade status
 ";
 
-/// The number in the names of a pool and a network. Names are not reused, because a member of the first release can
-/// start a bridge again just after its deletion.
+/// The number in the names of a pool and a network.
 #[derive(Debug)]
 pub struct Round(String);
 

@@ -23,8 +23,8 @@ use crate::{
 /// A test with the programs of a release.
 pub type Scenario = fn(Release) -> Result<()>;
 
-/// All scenarios with their names.
-pub const ALL: [(&str, Scenario); 6] = [
+/// The scenarios for the preceding release, which serves beside the present one, with their names.
+pub const PRECEDING: [(&str, Scenario); 6] = [
     ("one-by-one", one_by_one),
     ("all-at-once", all_at_once),
     ("boundary", boundary),
@@ -32,6 +32,10 @@ pub const ALL: [(&str, Scenario); 6] = [
     ("interrupted-joins", interrupted_joins),
     ("versions", versions),
 ];
+
+/// The scenarios for all earlier releases.
+pub const EARLIER: [(&str, Scenario); 3] =
+    [("all-at-once", all_at_once), ("interrupted-joins", interrupted_joins), ("skipped", skipped)];
 
 /// Objects that the stored data directories lack, because they are large.
 const BTRFS: &str = "
@@ -125,7 +129,6 @@ impl Filled {
 fn one_by_one(release: Release) -> Result<()> {
     let mut filled = Filled::new("one-by-one", release)?;
     let all = BTreeSet::from([0, 1, 2]);
-    let is_first = Release::all()?[0] == release;
     // The leader is last, so that it replays the transactions of newer members.
     let leader = cluster::leader(&filled.rack, &filled.rack.hosts[0])?;
     for index in [1, 2, 3].map(|offset| (leader + offset) % 3) {
@@ -138,11 +141,6 @@ fn one_by_one(release: Release) -> Result<()> {
                 None => event.member == index,
                 // The load does not expect other profiles than its own in a list.
                 Some(200) => true,
-                // A stopping daemon of the first release closes its database before its last requests have ended.
-                Some(503) if event.member == index && is_first => {
-                    failure.text.starts_with("The database on this member has stopped")
-                }
-                // The first release reports this conflict with status 500.
                 Some(_) => failure.text.ends_with("The profile already exists"),
             });
             ensure!(is_expected, "{event}");
@@ -170,10 +168,6 @@ fn all_at_once(release: Release) -> Result<()> {
 
 /// Checks that running instances of the last release end up inside the boundary, and that their LAN keeps its access.
 fn boundary(release: Release) -> Result<()> {
-    if Release::all()?.last() != Some(&release) {
-        return Ok(());
-    }
-
     let mut rack = Rack::new(&format!("boundary-{release}"), Flavour::Released(release), 2)?;
     let mut daemons = Cluster::form(&rack)?.daemons;
     image::busybox()?.import(&rack.hosts[0])?;
@@ -203,30 +197,71 @@ fn removals(release: Release) -> Result<()> {
     rack.finish()
 }
 
-/// Kills a joining daemon of the release. The present one completes the join or rolls it back.
+/// Kills a joining daemon of the release, and upgrades both servers. The join is then completed or rolled back.
 fn interrupted_joins(release: Release) -> Result<()> {
     let former = Flavour::Released(release);
-    let mut rack = Rack::new(&format!("interrupted-joins-{release}"), former, 1)?;
-    Cluster::form(&rack)?;
+    let mut count = 0;
     for (failpoint, is_member) in JOINS {
         let mut grep = program::command("grep");
         grep.args(["--quiet", "--fixed-strings", failpoint]).arg(former.program("lxd")?);
         if !grep.status()?.success() {
             continue;
         }
+
+        count += 1;
+        let mut rack = Rack::new(&format!("interrupted-join{count}-{release}"), former, 1)?;
+        let mut daemons = Cluster::form(&rack)?.daemons;
         rack.add(former)?;
-        let [first, .., joiner] = &mut rack.hosts[..] else { unreachable!("a host was added") };
+        let [first, joiner] = &mut rack.hosts[..] else { unreachable!("a host was added") };
         let mut daemon = Daemon::start_failing(joiner, failpoint)?;
         let joined = cluster::join(joiner, &cluster::token(first, &joiner.name)?);
         ensure!(joined.is_err(), "the daemon has not reached {failpoint:?}");
         daemon.wait_end()?;
+
+        if !release.is_preceding()? {
+            daemons.remove(0).stop()?;
+            first.flavour = Flavour::Ours;
+            daemons.push(Daemon::start(first)?);
+        }
         joiner.flavour = Flavour::Ours;
         Daemon::start_ready(joiner)?;
         wait_for_membership(joiner, is_member).context(failpoint)?;
+        cluster::wait_online(first, 1 + usize::from(is_member))?;
+        rack.finish()?;
     }
-    ensure!(rack.hosts.len() == 3, "JOINS lacks the failpoints of {release}");
-    cluster::wait_online(&rack.hosts[0], 2)?;
-    rack.finish()
+    ensure!(count == 2, "JOINS lacks the failpoints of {release}");
+    Ok(())
+}
+
+/// Upgrades one member although the others are too old for it, and returns it to its release.
+fn skipped(release: Release) -> Result<()> {
+    let mut filled = Filled::new("skipped", release)?;
+    filled.daemons.remove(2).stop()?;
+    let host = &mut filled.rack.hosts[2];
+    host.flavour = Flavour::Ours;
+    let daemon = Daemon::start(host)?;
+    check_waits(host)?;
+    daemon.stop()?;
+
+    // The first release does not open the upgraded `local.db`.
+    if Release::all()?[0] != release {
+        host.flavour = filled.former;
+        filled.daemons.push(Daemon::start_ready(host)?);
+        filled.check("returned", filled.former)?;
+    }
+    filled.rack.finish()
+}
+
+/// Checks that a member that has skipped a release says so, and rejects changes.
+pub fn check_waits(host: &Host) -> Result<()> {
+    let says_so = |outcome: Result<String>| {
+        format!("{outcome:?}").contains("waiting for the upgrade of all members")
+    };
+    wait_until("the member names the skipped release", LIMIT, || {
+        says_so(host.lxd(&["waitready", "--timeout=1"], "")).then_some(())
+    })?;
+    ensure!(says_so(host.lxc(&["profile", "create", "early"])), "a change was not rejected");
+    Ok(())
 }
 
 /// Checks that members compare their own versions, and not that of LXD's API. A join needs the same release.
@@ -237,12 +272,9 @@ fn versions(release: Release) -> Result<()> {
     rack.add(Flavour::Ours)?;
 
     // The present code may still have the schema and the extensions of the latest release, so it acts as its successor.
-    let mut own = env!("CARGO_PKG_VERSION").to_owned();
-    if Release::all()?.last() == Some(&release) {
-        own += ".1";
-        for host in &mut rack.hosts[1..] {
-            host.environment.push(("LXD_NEXT_RELEASE".to_owned(), "1".to_owned()));
-        }
+    let own = format!("{}.1", env!("CARGO_PKG_VERSION"));
+    for host in &mut rack.hosts[1..] {
+        host.environment.push(("LXD_NEXT_RELEASE".to_owned(), "1".to_owned()));
     }
 
     let [first, _, joiner] = &rack.hosts[..] else { unreachable!("a host was added") };
@@ -258,12 +290,8 @@ fn versions(release: Release) -> Result<()> {
     ensure!(outdated == [true, false] && status["members"][1]["version"] == own, "{status}");
     let both = format!("Server version: 5.0.2\nServer release: {own}\n");
     ensure!(lxc(upgraded, Flavour::Ours, "version")?.ends_with(&both));
-
-    // Only the first two releases neither report nor print the release of a server.
-    let names_release = !Release::all()?[..2].contains(&release);
-    let end = if names_release { both.as_str() } else { "Server version: 5.0.2\n" };
-    ensure!(lxc(upgraded, former, "version")?.ends_with(end));
-    ensure!(lxc(&rack.hosts[0], Flavour::Ours, "version")?.contains("release") == names_release);
+    ensure!(lxc(upgraded, former, "version")?.ends_with(&both));
+    ensure!(lxc(&rack.hosts[0], Flavour::Ours, "version")?.contains("release"));
 
     rack.finish()
 }

@@ -6,12 +6,17 @@ use anyhow::{Context, Result, ensure};
 use tests::{
     api::Api,
     cluster::{self, BRIDGE, POOL},
-    daemon::Daemon,
+    daemon::{Daemon, LIMIT},
     flavour::{Flavour, workspace},
     host::Host,
     rack::Rack,
-    releases::{Release, interface, protected, requests, stored},
+    releases::{Release, interface, protected, requests, scenarios, stored},
+    wait::wait_until,
 };
+
+const PRECEDING_SCHEMA: u64 = 32;
+/// A change that members of the preceding release would not understand.
+const NEW_KEY: [&str; 3] = ["config", "set", "backups.expected=false"];
 
 #[test]
 fn stored_clusters_serve_before_and_after_the_upgrade_of_their_schema() -> Result<()> {
@@ -48,27 +53,30 @@ fn released_keys_are_in_the_reference() -> Result<()> {
     Ok(())
 }
 
-/// Starts two members, which keep the schema of the release, and then the third one.
+/// Starts two members, which serve with the schema of the preceding release, and then the third one.
 fn upgrade(release: Release) -> Result<()> {
     let (rack, objects) = stored::unpack(release)?;
     let [first, second, third] = &rack.hosts[..] else { unreachable!("there are three hosts") };
     let daemons = [Daemon::start(first)?, Daemon::start(second)?];
+    if !release.is_preceding()? {
+        scenarios::check_waits(first)?;
+        // The third member records this when it runs the preceding release.
+        let upgraded = format!("UPDATE nodes SET schema = {PRECEDING_SCHEMA} WHERE name = 'node3'");
+        wait_until("the members have a quorum", LIMIT, || {
+            first.lxd(&["sql", "global", &upgraded], "").ok()
+        })?;
+    }
     for (mut daemon, host) in daemons.into_iter().zip([first, second]) {
         daemon.wait_ready(host)?;
         cluster::check_host(host)?;
     }
     objects.check(first)?;
     get_everything(first)?;
-    if !objects.have_protection() {
-        check_later_features_wait(first)?;
-    }
+    check_new_features_wait(first)?;
     // A follower also sends its statements to the leader.
     let follower = &rack.hosts[1 - cluster::leader(&rack, first)?];
     let round = requests::begin_round(follower, Flavour::Ours)?;
-    let needs_step = ["network", "acl", "create", "upgraded"];
     if !objects.have_instances() {
-        let error = format!("{:?}", follower.lxc(&needs_step));
-        ensure!(error.contains("finish the upgrade"), "{error}");
         let backup = "/run/backup.db";
         first.lxc(&["cluster", "backup", backup])?;
         first.lxd(&["cluster", "restore", "--inspect", backup], "")?;
@@ -78,9 +86,10 @@ fn upgrade(release: Release) -> Result<()> {
     }
 
     Daemon::start_ready(third)?;
-    third.lxc(&needs_step)?;
     cluster::wait_online(first, 3)?;
-    ensure!(offers_push(third)?);
+    wait_until("new keys are accepted", LIMIT, || third.lxc(&NEW_KEY).ok())?;
+    third.lxc(&["config", "unset", "backups.expected"])?;
+    ensure!(offers_new_extension(third)?);
     requests::end_round(third, Flavour::Ours, round)?;
     cluster::check_host(third)?;
     if objects.have_protection() {
@@ -91,19 +100,17 @@ fn upgrade(release: Release) -> Result<()> {
     rack.finish()
 }
 
-/// Checks that the features of the third release are rejected while an older member remains.
-fn check_later_features_wait(first: &Host) -> Result<()> {
-    ensure!(!offers_push(first)?, "an owner of the release would ignore the target of a push");
-    for change in ["create fan", "set lxdbr0"] {
-        let error = format!("{:?}", first.sh(&format!("lxc network {change} bridge.mode=fan")));
-        ensure!(error.contains("finish the upgrade"), "{error}");
-    }
+/// Checks that the features of the present release are rejected while a member of the preceding one remains.
+fn check_new_features_wait(first: &Host) -> Result<()> {
+    ensure!(!offers_new_extension(first)?, "an owner of the release would ignore a dry run");
+    let error = format!("{:?}", first.lxc(&NEW_KEY));
+    ensure!(error.contains("finish the upgrade"), "{error}");
     Ok(())
 }
 
-fn offers_push(host: &Host) -> Result<bool> {
+fn offers_new_extension(host: &Host) -> Result<bool> {
     let extensions = Api::of(host).get("/1.0")?["api_extensions"].to_string();
-    Ok(["copy_between_clusters", "container_push"].iter().any(|name| extensions.contains(name)))
+    Ok(extensions.contains("instance_restore_dry_run"))
 }
 
 /// Checks that no GET route of the present release fails with an internal error.

@@ -38,7 +38,7 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
     let Arguments { target, instance, path, volume, recursive, moment, output } = arguments;
     let (subject, path) = selection::split(volume, instance, path)?;
     let repository = target.connect(ctx).await?;
-    let source = moment.select(&repository.client, subject).await?;
+    let source = moment.select(&repository.client, subject);
     let request = FilesPost { source, path: path.unwrap_or_else(|| "/".to_owned()), recursive };
     let files = repository.files(&request).await?;
     Ok(ctx.ui.data(table::render(output.format, &files, rows)?)?)

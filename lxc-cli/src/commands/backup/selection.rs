@@ -1,10 +1,9 @@
 //! The arguments that select an instance or a volume, and one of its backups.
 
-use anyhow::{Context as _, bail, ensure};
+use anyhow::{Context as _, bail};
 use clap::builder::NonEmptyStringValueParser;
 use jiff::Timestamp;
 use shared_api::backups::{Kind, Selector, Subject};
-use shared_api::extensions::BACKUP_IDENTITIES;
 
 use super::time;
 use crate::client::Client;
@@ -25,25 +24,16 @@ pub(super) struct Moment {
 
 impl Moment {
     /// Selects a backup of a subject in the project of the client.
-    pub(super) async fn select(
-        self,
-        client: &Client,
-        mut subject: Subject,
-    ) -> anyhow::Result<Selector> {
-        ensure!(
-            self.cluster.is_none() || client.supports(BACKUP_IDENTITIES).await?,
-            "The server only supports --cluster with --all; choose the backup with --id"
-        );
-
+    pub(super) fn select(self, client: &Client, mut subject: Subject) -> Selector {
         if subject.kind != Kind::Database {
             client.project().clone_into(&mut subject.project);
         }
-        Ok(Selector {
+        Selector {
             subject,
             at: self.at,
             id: self.id.unwrap_or_default(),
             cluster: self.cluster.unwrap_or_default(),
-        })
+        }
     }
 }
 

@@ -73,10 +73,6 @@ async fn check_options(client: &Client, request: &MembersPost) -> anyhow::Result
     }
     let server: Server = client.get(paths::API).await?;
     ensure!(
-        !request.witness || server.supports(extensions::WITNESS),
-        "The server does not support witnesses"
-    );
-    ensure!(
         server.supports(extensions::JOIN_TOKEN_OPTIONS),
         "The server does not support options of join tokens"
     );

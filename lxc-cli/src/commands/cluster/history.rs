@@ -34,7 +34,7 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
     let query = [("limit", &*limit.to_string()), ("search", search.as_deref().unwrap_or_default())];
     let history: History = client.get(&paths::with_query(paths::CLUSTER_HISTORY, &query)).await?;
     let path = paths::with_query(paths::CERTIFICATES, &[("recursion", "1")]);
-    // The trust list only adds names to the changes of earlier releases.
+    // The trust list only adds names to the entries that earlier releases have stored.
     let trusted: Vec<Certificate> = client.get(&path).await.unwrap_or_default();
     let row = |change: &Change| {
         let Change { timestamp, location, action, source, requestor, detail, error } =

@@ -77,7 +77,7 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
     configured::edit_located(ctx, client, name, path, shown).await
 }
 
-/// Edits the keys of a server. Servers of earlier releases would store the placeholder of a secret, so it is replaced here.
+/// Edits the keys of a server. Servers of the preceding release would store the placeholder of a secret, so it is replaced here.
 async fn server(ctx: &Context, subject: &Subject) -> anyhow::Result<()> {
     let stored = subject.config(ctx).await?;
     let restore = |keys: &mut ServerKeys| {

@@ -19,7 +19,7 @@ use crate::table::{self, Column, OutputArguments};
     IN PROGRESS    Its member is down, and the cluster is failing it over\n  \
     WAITS FOR YOU  Its member is down, and it needs \"lxc protect failover\"\n  \
     NOT READY      It would not survive the loss of its member now\n  \
-    NOT CHECKED    A member is busy or runs an earlier release, or the instance has raw keys\n  \
+    NOT CHECKED    A member does not answer in time, or the instance has raw keys\n  \
     IMPOSSIBLE     It depends on its host, or the cluster has fewer than three members\n  \
     OFF            It has no replicas\n\n\
     Exit codes, as for monitoring plugins:\n  \

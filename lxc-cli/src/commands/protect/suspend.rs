@@ -5,8 +5,8 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 use serde::Serialize;
 use shared_api::config::duration::parse_interval;
+use shared_api::paths;
 use shared_api::protection::{SuspendPost, Suspension};
-use shared_api::{extensions, paths};
 
 use crate::clock;
 use crate::context::Context;
@@ -48,11 +48,7 @@ pub(super) async fn send(
     body: &impl Serialize,
 ) -> anyhow::Result<Suspension> {
     let client = ctx.server(remote)?;
-    ensure!(
-        client.supports(extensions::FAILOVER_TIME).await?,
-        "The server cannot suspend failovers (API extension \"{}\")",
-        extensions::FAILOVER_TIME
-    );
+    super::check_supported(&client).await?;
 
     let outcome: Suspension = client.post(path, body).await?.context("The response is empty")?;
     for (member, reason) in &outcome.unconfirmed {

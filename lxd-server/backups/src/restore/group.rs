@@ -10,7 +10,7 @@ use futures::FutureExt;
 use lxd_member::access::Action;
 use lxd_member::context::Context;
 use lxd_member::db::Tx;
-use lxd_member::db::tables::{instances, new_keys};
+use lxd_member::db::tables::instances;
 use lxd_member::error::{Error, Result};
 use lxd_member::operations::Progress;
 use lxd_resources::model::expand::{self, Expanded};
@@ -33,7 +33,7 @@ struct Step {
 }
 
 /// Checks a request for a group.
-pub(super) fn check(tx: &mut Tx<'_>, request: &RestorePost) -> Result<()> {
+pub(super) fn check(request: &RestorePost) -> Result<()> {
     let subject = &request.source.subject;
     if subject.kind != Kind::Instance {
         return Err(Error::invalid("Only instances belong to groups"));
@@ -43,7 +43,7 @@ pub(super) fn check(tx: &mut Tx<'_>, request: &RestorePost) -> Result<()> {
             "The instances of a group keep their names; restore a copy into another project",
         ));
     }
-    new_keys::require_fifth_release(tx)
+    Ok(())
 }
 
 /// Creates or replaces the instances that were saved together with the `chosen` backup, the oldest first.

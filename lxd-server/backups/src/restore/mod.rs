@@ -31,7 +31,6 @@ use lxd_member::operations::{Notes, Progress};
 use lxd_member::peers::lookup::{self, OtherMember};
 use lxd_resources::model::expand::{self, Expanded};
 use lxd_resources::model::projects::{self, Place};
-use lxd_resources::model::schema;
 use lxd_workloads::data::download::Download;
 use lxd_workloads::instances::exports::from_backup::{Touched, check_replaceable};
 use lxd_workloads::instances::exports::lost;
@@ -73,11 +72,6 @@ pub async fn destination(
     request: &RestorePost,
     target: Option<&str>,
 ) -> Result<Option<OtherMember>> {
-    if !request.source.cluster.is_empty() {
-        // A member of an earlier release would ignore the choice.
-        schema::require_step(&ctx.db, schema::AFTER_THIRD_RELEASE)?;
-    }
-
     let new = restored(place, request);
     let exists = ctx.db.read(|tx| instances::has_row(tx, &new.project, &new.name)).await?;
     match (new.kind, target) {
@@ -87,7 +81,6 @@ pub async fn destination(
         (Kind::Instance, Some(_))
             if request.replace && lost::ask(ctx, &new.project, &new.name).await? =>
         {
-            schema::require_step(&ctx.db, schema::AFTER_THIRD_RELEASE)?;
             Box::pin(placement::choose(ctx, place, repository, &request.source, target)).await
         }
         (Kind::Volume, Some(target)) => lookup::by_target(ctx, target).await,
@@ -104,7 +97,7 @@ pub async fn restore(
 ) -> Result<Operation> {
     let new = restored(place, &request);
     if request.group {
-        ctx.db.read(|tx| group::check(tx, &request)).await?;
+        group::check(&request)?;
     }
 
     let access = Access::open(ctx, target).await?;

@@ -14,7 +14,7 @@ use lxd_member::db::inventory::Use;
 use lxd_member::db::tables::certificates::{self, Certificate, Kind};
 use lxd_member::db::tables::members::{self, Member, State};
 use lxd_member::db::tables::objects::{self, Object, POOLS};
-use lxd_member::db::tables::{config, images};
+use lxd_member::db::tables::{config, images, preceding};
 use lxd_member::db::{self, Tx};
 use lxd_member::error::{Error, ErrorContext, Result};
 use lxd_member::peers::{self, Remote, StoppedReplica};
@@ -250,6 +250,8 @@ fn question(backup: &Backup, own: &Member, others: &[Member], withheld: &Credent
 fn adapt(backup: &mut Backup, own: &Member, withheld: &Credentials) -> Result<()> {
     backup.transaction(|tx| {
         members::set_address(tx, own.id, &own.address)?;
+        // The other members can only rejoin with this release.
+        preceding::assume_reached(tx)?;
         backup::discard_outdated(tx)?;
         withheld.delete(tx)?;
         backup::forget_mirrors(tx)?;

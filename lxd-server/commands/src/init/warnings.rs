@@ -7,7 +7,6 @@ use shared_api::paths;
 /// Prints a warning for each obstacle. After a failed join, these include a firewall before the server's address.
 pub(super) async fn report(client: &Client, preseed: &Preseed) {
     let address = preseed.cluster.as_ref().map_or("", |cluster| &cluster.server_address);
-    // A daemon of an earlier release does not have the route.
     let found = client.post::<Vec<String>>(paths::INTERNAL_INIT_OBSTACLES, &address).await;
     for obstacle in found.unwrap_or_default() {
         crate::print_notice(format_args!("Warning: {obstacle}"));

@@ -380,7 +380,7 @@ lag?: { [key in string]: number },
  */
 certificate_expires_at?: string | null,
 /**
- * The background tasks by name. Only administrators receive them, and earlier releases have none.
+ * The background tasks by name. Only administrators receive them.
  */
 tasks?: { [key in string]: TaskStatus }, };
 

@@ -10,7 +10,7 @@ pub(crate) mod server;
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{Error, ErrorKind, Result};
 use std::os::fd::AsRawFd;
 use std::os::unix::net::UnixDatagram;
@@ -32,13 +32,6 @@ const MESSAGE_BYTES_MAX: usize = 4096;
 #[derive(Clone, Debug)]
 pub struct Guard {
     directory: PathBuf,
-}
-
-/// A guard that is being replaced. It still ends its containers with its lease, unless they are released.
-#[derive(Debug)]
-pub struct RetiredGuard {
-    socket: UnixDatagram,
-    ids: Vec<String>,
 }
 
 /// A datagram to the guard. A guard outlives upgrades of the daemon, so requests and answers must stay compatible.
@@ -84,23 +77,8 @@ impl Guard {
     }
 
     /// Like [`Self::extend`], but an earlier time shortens the lease.
-    ///
-    /// # Errors
-    /// The kind is [`ErrorKind::Other`] if the guard rejects the request, as those of earlier releases do.
     pub fn set_lease(&self, until: Duration) -> Result<()> {
         self.send(&Request::Set { until })
-    }
-
-    /// Lets the next start create a new guard beside the running one, so that the containers always have a guard.
-    ///
-    /// # Errors
-    /// No guard runs.
-    pub fn retire(&self) -> Result<RetiredGuard> {
-        let socket = self.connect()?;
-        match fs::remove_file(self.directory.join(server::LOCK)) {
-            Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
-            _ => Ok(RetiredGuard { socket, ids: self.marks().into_keys().collect() }),
-        }
     }
 
     /// Returns the mark of a container.
@@ -208,19 +186,6 @@ impl Guard {
 
     fn container(&self, id: &str) -> Container {
         Container::new(id, &self.directory.join(id))
-    }
-}
-
-impl RetiredGuard {
-    /// Releases the containers, after the new guard has confirmed its lease.
-    ///
-    /// # Errors
-    /// The retired guard does not answer.
-    pub fn release(self) -> Result<()> {
-        for id in self.ids {
-            exchange(&self.socket, &Request::Release { id })?.map_err(Error::other)?;
-        }
-        Ok(())
     }
 }
 

@@ -19,7 +19,7 @@ use crate::process::{self, since_boot, wait_for_input, wait_until};
 const GUARD_NAME: &CStr = c"lxd-guard";
 const SWEEPER_NAME: &CStr = c"lxd-sweeper";
 /// The file that the guard locks. It contains the process id.
-pub(super) const LOCK: &str = "guard.pid";
+const LOCK: &str = "guard.pid";
 
 /// Starts the guard unless it runs, and returns when it has confirmed the lease. This process must be single-threaded.
 pub(crate) fn start(guard: &Guard, until: Duration) -> Result<()> {

@@ -141,19 +141,12 @@ fn the_lease_is_extended_and_never_shortened() {
 }
 
 #[test]
-fn a_new_guard_takes_over_and_shortens_the_lease() {
-    inside("guard::a_new_guard_takes_over_and_shortens_the_lease", |sandbox| async move {
+fn a_lease_can_be_shortened() {
+    inside("guard::a_lease_can_be_shortened", |sandbox| async move {
         let guard = guard_of(&sandbox);
         let (_, running) = sandbox.start("1", MAPPED);
-        let former = lease(&sandbox, LONG);
+        lease(&sandbox, LONG);
         guard.set_mark("1", Some(Mark::Guarded)).unwrap();
-
-        let retired = guard.retire().unwrap();
-        assert_ne!(lease(&sandbox, LONG), former);
-        retired.release().unwrap();
-        on_host(&format!("kill -KILL {former}"));
-        wait_until("the end of the former guard", || !is_alive(former));
-        assert_eq!(sh(&running, "hostname"), "c1");
 
         guard.set_lease(now() + 2 * Guard::MARGIN).unwrap();
         wait_for_end(&running);

@@ -20,8 +20,7 @@ pub struct Daemon {
     release: Release,
     /// The time on its clock.
     pub time: Timestamp,
-    /// The time of its start. Earlier releases omit it.
-    #[serde(default)]
+    /// The time of its start.
     pub started: Option<Timestamp>,
 }
 
@@ -71,18 +70,15 @@ async fn compare(
     let schema = u64::from(ctx.db.status().schema);
     let newest_schema = recorded.values().copied().fold(schema, u64::max);
     let daemons = daemons(ctx).await?;
-    let connected = lookup::answering(ctx).await?;
     let order = |one: &Release| (one.schema, one.api_extensions, version_numbers(&one.version));
     let newest = daemons.values().map(|daemon| order(&daemon.release)).max();
     let describe = |member: Member| {
         let running = daemons.get(&member.name).map(|daemon| daemon.release.clone());
-        let is_known = running.is_some();
-        // Daemons of the first release do not describe themselves.
-        let online = is_known || connected.iter().any(|other| other.id == member.id);
+        let online = running.is_some();
         // The first member records nothing until the schema changes.
         let schema = recorded.get(&member.id).map_or(schema, |recorded| schema.max(*recorded));
         let release = running.unwrap_or(Release { schema, ..Release::default() });
-        let outdated = release.schema < newest_schema || is_known && Some(order(&release)) < newest;
+        let outdated = release.schema < newest_schema || online && Some(order(&release)) < newest;
         MemberUpgrade { server_name: member.name, online, outdated, release }
     };
     Ok(Upgrade { schema, members: all.into_iter().map(describe).collect() })

@@ -15,7 +15,6 @@ use lxd_member::operations::{NewOperation, Notes, Progress};
 use lxd_member::peers::lookup;
 use lxd_member::tasks::{FLOATING_ADDRESSES, GUARDING};
 use lxd_resources::model::locks::instance_lock;
-use lxd_resources::model::schema;
 use lxd_workloads::instances::relocate::{Live, Move, Relocation};
 use lxd_workloads::instances::state;
 use shared_api::cluster::MemberStatePost;
@@ -37,8 +36,6 @@ const STEPS_AT_ONCE: usize = 4;
 pub async fn evacuate(ctx: &Context, request: &MemberStatePost) -> Result<Operation> {
     let mode = request.mode.as_str();
     plan::check_mode(ctx, mode)?;
-    // Members are evacuated for upgrades, too. Until all have the new version, an interruption ends the evacuation.
-    let is_recorded = schema::require_step(&ctx.db, schema::EVACUATIONS).is_ok();
     let node = ctx.node.id();
     let status = ctx.db.status();
     let begun = ctx.db.write_idempotent(|tx| {
@@ -46,7 +43,7 @@ pub async fn evacuate(ctx: &Context, request: &MemberStatePost) -> Result<Operat
             cluster::require_dispensable(tx, &status)?;
         }
         members::set_state(tx, node, State::Evacuated)?;
-        if is_recorded { evacuations::begin(tx, node, mode) } else { Ok(()) }
+        evacuations::begin(tx, node, mode)
     });
     begun.await?;
     start(ctx, mode.to_owned())
@@ -59,7 +56,6 @@ pub async fn resume_evacuation(ctx: &Context) {
         return;
     }
     let node = ctx.node.id();
-    // Databases of older versions do not have the table.
     let Ok(Some(mode)) = ctx.db.read(|tx| evacuations::mode(tx, node)).await else { return };
     tracing::info!("Continuing the evacuation of this member");
     if let Err(error) = start(ctx, mode) {
@@ -78,7 +74,7 @@ fn start(ctx: &Context, mode: String) -> Result<Operation> {
         cluster::wait_until_stable(&own, HANDOVER).await;
         let ended = take_steps(&own, &mode, &progress).await;
         // Otherwise the next run of the daemon continues.
-        if !own.stop.is_cancelled() && schema::require_step(&own.db, schema::EVACUATIONS).is_ok() {
+        if !own.stop.is_cancelled() {
             let node = own.node.id();
             own.db.write_idempotent(|tx| evacuations::end(tx, node)).await?;
             // The instances that stay must lose their guard before the host shuts down.

@@ -18,9 +18,9 @@ use lxd_member::peers::lookup;
 use lxd_member::volume_names::instance_volume;
 use lxd_resources::model::errors::host_error;
 use lxd_resources::model::expand::{self, Expanded};
+use lxd_resources::model::member;
 use lxd_resources::model::placement::{Groups, Together};
 use lxd_resources::model::policy::Policy;
-use lxd_resources::model::{member, schema};
 use lxd_resources::owned::{Candidate, Candidates, Needs};
 use lxd_resources::pools::{mounted_pool, no_pool};
 use lxd_workloads::instances::relocate::{Live, Move, check_live};
@@ -107,13 +107,11 @@ pub(super) fn check_mode(ctx: &Context, mode: &str) -> Result<()> {
 pub(super) async fn steps(ctx: &Context, mode: &str) -> Result<Vec<Step>> {
     let own = member::own(ctx).await?;
     let candidates = Candidates::find(ctx, None).await?;
-    let moves_volumes = schema::require_step(&ctx.db, schema::AFTER_SECOND_RELEASE).is_ok();
     let read = ctx.db.read(|tx| {
         let mut rows = instances::on_member(tx, own.id)?;
         rows.retain(|row| row.state == State::Ready);
         let shared = shared_pools(tx)?;
-        let mut chooser =
-            Chooser { own: own.id, mode, candidates: candidates.clone(), shared, moves_volumes };
+        let mut chooser = Chooser { own: own.id, mode, candidates: candidates.clone(), shared };
         let mut groups = Groups::read(tx, None)?;
         let mut actions = HashMap::new();
         let mut steps = Vec::new();
@@ -157,7 +155,6 @@ struct Chooser<'a> {
     candidates: Candidates,
     /// The pools whose volumes all members have.
     shared: Vec<Object>,
-    moves_volumes: bool,
 }
 
 impl Chooser<'_> {
@@ -171,8 +168,7 @@ impl Chooser<'_> {
         let first = &group[0];
         let mut movables = Vec::new();
         for instance in group {
-            let mut movable = companions::movable(tx, instance)?;
-            movable.retain(|_, _| self.moves_volumes);
+            let movable = companions::movable(tx, instance)?;
 
             match obstacle(instance, mode_of(instance, self.mode), &self.shared, &movable) {
                 Some(reason) if group.len() == 1 => return Ok(Action::Stop(reason)),

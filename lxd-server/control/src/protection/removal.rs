@@ -189,11 +189,7 @@ async fn require_other_copies(ctx: &Context, member: &Member) -> Result<()> {
 
 /// Returns an error if a member lists data at `url` that the database does not know.
 async fn require_recorded(member: &OtherMember, url: &str) -> Result<()> {
-    let unrecorded: Vec<String> = match member.remote.get(url).await {
-        // A member of an earlier release keeps no such replicas.
-        Err(error) if error.kind == Kind::NotFound => Vec::new(),
-        answer => answer?,
-    };
+    let unrecorded: Vec<String> = member.remote.get(url).await?;
     reject_unrecorded(&unrecorded, &member.name)
 }
 

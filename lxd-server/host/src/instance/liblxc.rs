@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use base::id::InstanceId;
-use containers::{Container, Crash, Ending, Guard, LibraryInfo, Mark, RetiredGuard, Statistics};
+use containers::{Container, Crash, Ending, Guard, LibraryInfo, Mark, Statistics};
 use futures::FutureExt;
 use futures::future::{BoxFuture, join_all, ok};
 use machines::spec::Blueprint;
@@ -42,8 +42,6 @@ pub struct Liblxc {
     consoles: Consoles,
     host_names: HostNames,
     repairs: Arc<Mutex<Repairs>>,
-    /// A guard whose replacement is unfinished. It would end its containers unless a later renewal releases them.
-    retired: Mutex<Option<RetiredGuard>>,
 }
 
 impl Liblxc {
@@ -57,7 +55,6 @@ impl Liblxc {
             consoles,
             host_names,
             repairs: Arc::default(),
-            retired: Mutex::default(),
         }
     }
 
@@ -334,31 +331,15 @@ impl super::Guard for Liblxc {
             let guard = self.guard();
             spawn_blocking(move || guard.set_lease(until))
         };
-        let mut retired = self.retired.lock().await;
-        let needs_guard = match set().await? {
-            Ok(()) => false,
-            Err(error) if error.kind() == io::ErrorKind::NotConnected => true,
-            // The guard of an earlier release outlives the upgrade, and cannot shorten its lease.
-            Err(error) if error.kind() == io::ErrorKind::Other => {
-                let guard = self.guard();
-                spawn_blocking(move || guard.extend(until)).await??;
-                *retired = Some(self.guard().retire()?);
-                true
-            }
-            Err(error) => return Err(error),
-        };
-
-        if needs_guard {
-            let helper = Program::helper()?.args(self.guard().start_arguments(until));
-            helper.run().await.map_err(|failed| io::Error::other(reason(failed)))?;
-            // The helper may have found a guard with a longer lease.
-            set().await??;
+        match set().await? {
+            Err(error) if error.kind() == io::ErrorKind::NotConnected => {}
+            set => return set,
         }
 
-        match retired.take() {
-            Some(retired) => spawn_blocking(move || retired.release()).await?,
-            None => Ok(()),
-        }
+        let helper = Program::helper()?.args(self.guard().start_arguments(until));
+        helper.run().await.map_err(|failed| io::Error::other(reason(failed)))?;
+        // The helper may have found a guard with a longer lease.
+        set().await?
     }
 
     async fn interrupt(&self, id: InstanceId) -> io::Result<()> {

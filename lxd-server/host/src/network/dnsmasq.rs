@@ -169,7 +169,6 @@ fn write_files(plan: &Plan) -> Result<(), Error> {
     for directory in [leases::DIRECTORY, names::DIRECTORY, search::DIRECTORY] {
         bridge::ensure_dir(&plan.dir.join(directory), 0o755)?;
     }
-    names::remove_former(&plan.dir);
 
     let path = plan.conf_file();
     let mut raw = plan.raw_dnsmasq.clone();

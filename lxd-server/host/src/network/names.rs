@@ -19,10 +19,6 @@ use crate::path::Directory;
 /// The directory of a network with the files. dnsmasq detects changes automatically.
 pub(super) const DIRECTORY: &str = "dnsmasq.records";
 
-/// The directory of earlier releases, which create and fill it at their start. The two must differ, because after a return
-/// to such a release, the numbered files would never be updated.
-const FORMER_DIRECTORY: &str = "dnsmasq.names";
-
 /// Largest number of files of a network. A prime spreads regular addresses evenly.
 const FILES: u128 = 1021;
 
@@ -82,12 +78,6 @@ pub fn set_names(
     Ok(())
 }
 
-/// Removes the names that an earlier release has left in the directory of a network. Its dnsmasq must have ended.
-pub(super) fn remove_former(network: &Path) {
-    // No program reads these files, so a failure must not prevent the start of the network.
-    let _ = fs::remove_dir_all(network.join(FORMER_DIRECTORY));
-}
-
 impl HostName {
     /// Returns the number of the file with this name.
     fn file(&self) -> u128 {
@@ -117,20 +107,6 @@ mod tests {
 
     fn host(name: &str, last: u8) -> HostName {
         HostName { name: name.parse().unwrap(), address: [10, 0, 0, last].into(), is_plain: true }
-    }
-
-    #[test]
-    fn only_the_names_of_earlier_releases_are_removed() {
-        let network = tempfile::tempdir().unwrap();
-        for directory in [DIRECTORY, FORMER_DIRECTORY] {
-            let directory = network.path().join(directory);
-            fs::create_dir(&directory).unwrap();
-            fs::write(directory.join("1"), "10.0.0.2 db").unwrap();
-        }
-
-        remove_former(network.path());
-        assert!(!network.path().join(FORMER_DIRECTORY).exists());
-        assert!(network.path().join(DIRECTORY).join("1").exists());
     }
 
     #[test]

@@ -104,8 +104,6 @@ pub struct Uefi {
 
 impl Hardware {
     /// Adds the serial port for `qemu-guest-agent`, unless the further arguments have one.
-    ///
-    /// The port becomes one of these arguments, so that a member of 0.4 also builds it when the guest moves there.
     pub fn add_guest_agent(&mut self) {
         const NAME: &str = "org.qemu.guest_agent.0";
         if self.raw.iter().any(|argument| argument.contains(NAME)) {

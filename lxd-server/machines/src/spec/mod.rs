@@ -63,7 +63,7 @@ pub struct Blueprint {
     pub growth: Growth,
 }
 
-/// The place of a device in a running machine, in the form that release 0.4 reads.
+/// The place of a device in a running machine. Its form must not change, because supervisors outlive upgrades.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub struct Slot {
     /// The number in its id, which is never reused.

@@ -112,7 +112,7 @@ impl Caller {
                 metadata
                     .retain(|key, _| !["command", "environment", "fds"].contains(&key.as_str()));
             } else if operation.requestor.is_some() {
-                // Earlier releases name no requestor, who may then be the caller.
+                // An operation without a requestor may be that of the caller.
                 metadata.remove("fds");
             }
         }

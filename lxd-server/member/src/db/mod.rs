@@ -30,6 +30,7 @@ use serde::de::DeserializeOwned;
 use std::any::Any;
 use std::error::Error as StdError;
 use std::sync::LazyLock;
+use tables::preceding;
 use tokio::sync::watch;
 
 /// The schema that all queries are written for. During an upgrade, the tables that the database lacks are empty.
@@ -49,7 +50,7 @@ pub fn replica_options(options: &Options) -> Options {
     Options { schema: Some(&EXPECTED), ..options.clone() }
 }
 
-/// Returns the error of a request that needs a schema step which some members do not support yet.
+/// Returns the error of a request that some members do not support yet.
 pub fn upgrade_unfinished() -> Error {
     Error::unavailable(
         "Not available until all members run the same version; finish the upgrade (see \"lxc cluster upgrade status\")",
@@ -79,25 +80,32 @@ impl Database {
         new
     }
 
-    /// Checks whether the schema is newer than this release's. If so, writes fail, and the other members learn the reason.
+    /// Checks whether this release can serve with the schema. If not, writes fail, and the other members learn the reason.
     /// The replica keeps its vote, because replication does not depend on the meaning of the tables.
     pub fn check_schema(&self) {
         let replica = self.replica();
-        let present = replica.status().schema;
-        let supported = release::schema_version();
-        let problem = (u64::from(present) > supported).then(|| format!(
-            "waiting for an upgrade, because the database has schema {present} and lxd {} only supports {supported}",
-            release::version()
-        ));
-        if self.unsupported.send_replace(problem.clone()) != problem
-            && let Some(problem) = problem
-        {
+        let status = replica.status();
+        let problem = schema_problem(status.schema.into());
+        let former = self.unsupported.send_replace(problem.clone());
+        if former == problem {
+            return;
+        }
+
+        if let Some(problem) = &problem {
             tracing::warn!("This server is {problem}");
-            replica.set_problem(Some(problem));
+        }
+        if problem.is_some() || status.problem == former {
+            replica.set_problem(problem);
         }
     }
 
-    /// Returns an error if [`Self::check_schema`] has found a newer schema.
+    /// Returns an error until the schema is that of this release, which needs the upgrade of all members.
+    pub fn require_own_schema(&self) -> Result<()> {
+        let is_own = u64::from(self.status().schema) >= release::schema_version();
+        if is_own { Ok(()) } else { Err(upgrade_unfinished()) }
+    }
+
+    /// Returns an error if [`Self::check_schema`] has found a schema that this release cannot serve.
     pub fn require_supported(&self) -> Result<()> {
         let error = |problem| Err(Error::unavailable(format_args!("This server is {problem}")));
         self.unsupported.borrow().clone().map_or(Ok(()), error)
@@ -269,6 +277,26 @@ fn erase<T: Send + 'static>(
     work: &(impl Fn(&mut Tx<'_>) -> Result<T> + Send + Sync),
 ) -> impl Fn(&mut Tx<'_>) -> Result<Erased> + Send + Sync {
     move |tx| changes::record(tx, work).map(|result| Box::new(result) as Erased)
+}
+
+/// Returns the reason why this release cannot serve with a number of schema steps.
+fn schema_problem(present: u64) -> Option<String> {
+    let supported = release::schema_version();
+    let version = release::version();
+    if present > supported {
+        return Some(format!(
+            "waiting for an upgrade, because the database has schema {present} and lxd {version} only supports {supported}"
+        ));
+    }
+
+    // A replica without a schema has not received the database yet.
+    (1..preceding::SCHEMA).contains(&present).then(|| {
+        format!(
+            "waiting for the upgrade of all members, because the database has schema {present} and lxd {version} only \
+             serves beside {0}; upgrade the others now, or return to the former release and upgrade to {0} first",
+            preceding::VERSION
+        )
+    })
 }
 
 fn needs_missing_step(error: &Error) -> bool {

@@ -23,7 +23,7 @@ pub struct Entry(pub(crate) Change);
 
 /// The result of a write, and the detail of its entry.
 ///
-/// Only the value is recorded for repeated requests, because members of earlier releases read that record.
+/// Only the value is recorded for repeated requests, because the form of that record must not change.
 #[derive(Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Detailed<T> {

@@ -16,7 +16,7 @@ pub type ProjectIds = HashMap<String, ProjectId>;
 pub struct Record {
     #[serde(flatten)]
     pub change: Change,
-    /// The id of [`Self::project`]. Earlier releases record none.
+    /// The id of [`Self::project`]. Entries of earlier releases have none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub project_id: Option<ProjectId>,
 }

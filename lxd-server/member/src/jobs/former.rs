@@ -1,5 +1,5 @@
 //! The undo log of the first release, which had no jobs. Its entries are in `local.db` after an interrupted join, and
-//! members of that release store and send them as the parts of a removed member.
+//! in the cluster database as the parts of a removed member.
 
 use super::StoredAction;
 use super::job::Record;
@@ -24,7 +24,7 @@ pub enum FormerUndo {
     RestoreNetwork(Value),
 }
 
-/// An undo action that is exchanged with members of any release.
+/// A stored undo action of any release.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(untagged)]
 pub enum SharedUndo {
@@ -46,9 +46,6 @@ pub struct FormerJoin {
     pub asked: Vec<String>,
 }
 
-const DELETE_POOL: &str = "delete storage pool";
-const DELETE_NETWORK: &str = "delete network";
-
 impl FormerUndo {
     /// Returns the present form. `config` is the configuration of this host.
     fn convert(self, config: &Map) -> StoredAction {
@@ -57,8 +54,8 @@ impl FormerUndo {
                 ("restore addresses", json!({"before": before, "after": config}))
             }
             Self::Abandon(arguments) => ("abandon join", arguments),
-            Self::DeletePool(arguments) => (DELETE_POOL, arguments),
-            Self::DeleteNetwork(arguments) => (DELETE_NETWORK, arguments),
+            Self::DeletePool(arguments) => ("delete storage pool", arguments),
+            Self::DeleteNetwork(arguments) => ("delete network", arguments),
             Self::RestoreNetwork(arguments) => ("restore network", arguments),
         };
         named(action, arguments)
@@ -66,15 +63,6 @@ impl FormerUndo {
 }
 
 impl SharedUndo {
-    /// Converts the deletion of a pool or network to the form that the first release can read.
-    pub fn former(stored: StoredAction) -> Self {
-        match stored.action.as_str() {
-            DELETE_POOL => Self::Former(FormerUndo::DeletePool(stored.arguments)),
-            DELETE_NETWORK => Self::Former(FormerUndo::DeleteNetwork(stored.arguments)),
-            _ => Self::Present(stored),
-        }
-    }
-
     /// Returns the present form.
     pub fn action(&self) -> StoredAction {
         match self.clone() {

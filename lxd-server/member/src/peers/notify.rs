@@ -93,7 +93,7 @@ async fn notify_member(
             tracing::warn!(member = remote.address, "{}", error.message);
             Ok(())
         }
-        // Only a conflict is a finding. Members of older releases have no check.
+        // Only a conflict is a finding.
         (Err(error), Notice::Check) if error.kind != Kind::Conflict => Ok(()),
         (Err(error), _) => {
             Err(error.prefix(format_args!("failed to notify peer {}", remote.address)))

@@ -1,6 +1,6 @@
 //! Images that clients upload.
 
-use super::{fetch, home, kinds, lock, profiles, task, url};
+use super::{fetch, home, lock, profiles, task, url};
 use crate::model::errors::host_error;
 use crate::model::project_limits;
 use base::clock;
@@ -82,7 +82,6 @@ pub(super) async fn add(ctx: &Context, project: &str, new: Upload) -> Result<(St
         );
         return Err(Error::invalid(text));
     }
-    kinds::require_support(ctx, kind).await?;
 
     let _locked = ctx.jobs.lock([lock(&fingerprint)]).await;
     let mut properties = metadata.properties;

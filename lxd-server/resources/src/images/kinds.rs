@@ -1,7 +1,5 @@
 //! The types of images, and those that requests ask for.
 
-use lxd_member::context::Context;
-use lxd_member::db::tables::images;
 use lxd_member::error::{Error, Result};
 use shared_api::instances::InstanceKind;
 
@@ -18,13 +16,4 @@ pub fn require_kind(image: InstanceKind, requested: Option<InstanceKind>) -> Res
         ))),
         _ => Ok(()),
     }
-}
-
-/// Returns an error unless all members know images of this type. Called before their files are stored.
-pub(super) async fn require_support(ctx: &Context, kind: InstanceKind) -> Result<()> {
-    if !kind.needs_hypervisor() {
-        return Ok(());
-    }
-
-    ctx.db.write_idempotent(|tx| images::require_support(tx, kind)).await
 }

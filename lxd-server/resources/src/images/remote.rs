@@ -148,7 +148,6 @@ pub(super) async fn newest(
     let found =
         found.ok_or_else(|| host_error(&host::image::Error::NotFound).prefix(LOOK_UP_FAILED))?;
     kinds::require_kind(found.kind, server.kind)?;
-    kinds::require_support(ctx, found.kind).await?;
 
     let fingerprint = found.fingerprint.to_string();
     let expires = Some(found.expires_at).filter(|time| *time != Timestamp::UNIX_EPOCH);

@@ -125,7 +125,7 @@ async fn request_copies(ctx: &Context, fingerprint: &str) -> Result<()> {
     join_all(requests).await.into_iter().collect()
 }
 
-/// Has a member run [`keep_copy`]. Members of earlier releases reject the request, and copy the image in the background.
+/// Has a member run [`keep_copy`].
 async fn request_copy(ctx: &Context, member: &OtherMember, fingerprint: &str) -> Result<()> {
     let path = paths::internal_image(fingerprint, "metadata");
     tokio::select! {

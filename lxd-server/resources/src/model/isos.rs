@@ -6,20 +6,19 @@ use super::expand::Expanded;
 use super::volume_users::{find, users_of};
 use base::id::MemberId;
 use lxd_member::db::Tx;
+use lxd_member::db::tables::instances;
 use lxd_member::db::tables::volumes::{self, Kind, Volume};
-use lxd_member::db::tables::{instances, new_keys};
 use lxd_member::error::{Error, Result};
 use shared_api::config::device;
 use std::collections::BTreeMap;
 
-/// Returns whether a volume is a portable ISO volume. Members of 0.4 neither have copies nor know remote users.
+/// Returns whether a volume is a portable ISO volume.
 pub fn is_portable(tx: &mut Tx<'_>, volume: &Volume) -> Result<bool> {
     if !volume.is_iso {
         return Ok(false);
     }
 
-    let is_single = matches!(&namesakes(tx, volume)?[..], [only] if only.id == volume.id);
-    Ok(is_single && new_keys::all_have_fifth_release(tx)?)
+    Ok(matches!(&namesakes(tx, volume)?[..], [only] if only.id == volume.id))
 }
 
 /// Returns the portable volumes that an instance uses, or would use on the member `node`, by the names of its disks.

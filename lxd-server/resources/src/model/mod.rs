@@ -22,7 +22,6 @@ pub mod project_limits;
 pub mod projects;
 pub mod protect;
 pub mod root_disk;
-pub mod schema;
 mod shared;
 pub mod tokens;
 pub mod users;

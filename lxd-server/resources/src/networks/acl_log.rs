@@ -6,7 +6,7 @@ use futures::stream::{FuturesUnordered, TryStreamExt};
 use host::network::ovn::acl_log;
 use lxd_member::context::Context;
 use lxd_member::db::tables::{members, network_acls};
-use lxd_member::error::{Error, ErrorContext, Kind, Result};
+use lxd_member::error::{Error, ErrorContext, Result};
 use lxd_member::peers::lookup::{self, Online, OtherMember};
 use shared_api::networks::NetworkAclLogEntry;
 use shared_api::paths;
@@ -39,11 +39,7 @@ pub async fn own(id: i64) -> Result<Vec<NetworkAclLogEntry>> {
 }
 
 async fn ask(member: &OtherMember, id: i64) -> Result<Vec<NetworkAclLogEntry>> {
-    match member.remote.get(&paths::internal_network_acl_log(id)).await {
-        // Members of earlier releases have no OVN networks.
-        Err(error) if error.kind == Kind::NotFound => Ok(Vec::new()),
-        answer => answer.map_err(|error| {
-            error.prefix(format_args!("Failed to read the log of member \"{}\"", member.name))
-        }),
-    }
+    member.remote.get(&paths::internal_network_acl_log(id)).await.map_err(|error| {
+        error.prefix(format_args!("Failed to read the log of member \"{}\"", member.name))
+    })
 }

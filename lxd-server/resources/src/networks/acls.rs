@@ -7,7 +7,6 @@ use crate::model::edit::Edit;
 use crate::model::links::{self, Change, Named, Referent};
 use crate::model::policy::Policy;
 use crate::model::projects::{self, Place};
-use crate::model::schema;
 use lxd_member::access::Caller;
 use lxd_member::context::Context;
 use lxd_member::db::tables::objects::Object;
@@ -53,7 +52,6 @@ pub async fn create(
 ) -> Result<()> {
     let NetworkAclsPost { name, description, egress, ingress, config } = request;
     name.parse::<AclName>().map_err(Error::invalid)?;
-    require_upgraded(ctx, ingress.iter().chain(&egress))?;
     let id = new_id();
     let scope = Scope::of_key(key);
     let new = &NetworkAclPut { description, egress, ingress, config };
@@ -82,8 +80,6 @@ pub async fn update(
     unchanged: impl Fn(&NetworkAcl) -> Result<()> + Sync,
     edit: Edit<NetworkAclPut, Patch>,
 ) -> Result<()> {
-    let requested = edit.apply(NetworkAcl::default(), merge);
-    require_upgraded(ctx, requested.ingress.iter().chain(&requested.egress))?;
     change(ctx, key, unchanged, edit).await?;
 
     let scope = Scope::of_key(key);
@@ -239,7 +235,7 @@ async fn change(
     });
     let (former, bridges) = changed.await?;
     let applied = async {
-        // The result of the write keeps the format of earlier releases, which only lists bridges.
+        // The recorded result of the write only lists bridges, and its form must not change.
         let users = ctx.db.read(|tx| Users::read(tx, &Scope::of_key(key))).await?;
         if users.of(key).any(User::is_in_ovn) {
             ovn::apply(ctx).await?;
@@ -303,17 +299,6 @@ fn check_new_peers(tx: &mut Tx<'_>, former: &NetworkAcl, new: &NetworkAcl) -> Re
         }
     }
     Ok(())
-}
-
-/// Rejects selectors until all members are upgraded, because earlier releases would pass them to the firewall.
-fn require_upgraded<'a>(
-    ctx: &Context,
-    rules: impl Iterator<Item = &'a NetworkAclRule>,
-) -> Result<()> {
-    match rules.flat_map(Selector::in_rule).next() {
-        Some(_) => schema::require_step(&ctx.db, schema::AFTER_SECOND_RELEASE),
-        None => Ok(()),
-    }
 }
 
 /// Returns the ACL with this key and valid content, without keys that have empty values.

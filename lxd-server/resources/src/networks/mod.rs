@@ -40,7 +40,6 @@ use crate::everywhere::update::Update;
 use crate::everywhere::view::View;
 use crate::model::errors::host_error;
 use crate::model::links::{self, Change};
-use crate::model::schema;
 use crate::model::users::Users;
 use base::failpoint::reached;
 use host::network::{self, Interface, NetworkDriver, Traffic, Tunnel, Vlan};
@@ -140,12 +139,8 @@ impl ObjectKind for Networks {
 
     /// Sets defaults, including the encryption, and chooses subnets for `auto`.
     async fn complete(ctx: &Context, new: &Requested) -> Result<Map> {
-        require_upgraded(ctx, &new.config)?;
         encryption::check_new(ctx, &new.config).await?;
         let is_logical = ovn::is_logical(&new.kind);
-        if is_logical {
-            schema::require_done(&ctx.db)?;
-        }
         let reachable =
             async { if is_logical { ovn::require_reachable(ctx).await } else { Ok(()) } };
         let (config, reachable) =
@@ -161,7 +156,6 @@ impl ObjectKind for Networks {
             Update::Patch(patch) => &mut patch.config,
         };
         encryption::keep_default(ctx, name, config).await?;
-        require_upgraded(ctx, config)?;
         encryption::check_update(ctx, name, config).await?;
         *config =
             network::choose(std::mem::take(config)).await.map_err(|error| host_error(&error))?;
@@ -314,14 +308,6 @@ fn driver(kind: &str) -> Result<&'static dyn NetworkDriver> {
         }
         false => Error::invalid("Unknown driver"),
     })
-}
-
-/// Rejects keys that members of earlier releases would misread, until all members are upgraded.
-fn require_upgraded(ctx: &Context, keys: &Map) -> Result<()> {
-    match config::network::needs_upgrade(keys) {
-        true => schema::require_step(&ctx.db, schema::AFTER_SECOND_RELEASE),
-        false => Ok(()),
-    }
 }
 
 /// Checks that no other network uses a parent that instances take from the host, except with another VLAN.

@@ -12,7 +12,7 @@ use lxd_member::context::Context;
 use lxd_member::db::Tx;
 use lxd_member::db::tables::addresses::{self, MEMBER_KEY, Owner};
 use lxd_member::db::tables::objects::{NETWORKS, Object};
-use lxd_member::db::tables::{members, new_keys};
+use lxd_member::db::tables::{members, preceding};
 use lxd_member::error::{Error, Result};
 use shared_api::config::Map;
 use shared_api::config::encryption::port as wireguard_port;
@@ -84,7 +84,7 @@ pub(crate) fn check_segment(tx: &mut Tx<'_>, network: &Object) -> Result<()> {
 
 /// Checks that two encrypted networks can use the same link, which has one address on each member.
 fn check_shared_link(tx: &mut Tx<'_>, network: &Object, other: &Object) -> Result<()> {
-    new_keys::require_sixth_release(tx)?;
+    preceding::require_gone(tx)?;
 
     for part in &network.parts {
         let own = Tunnel::chosen_address(&part.config);

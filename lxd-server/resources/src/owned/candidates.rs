@@ -1,12 +1,12 @@
 //! The members that accept instances, and the choice among them.
 
 use super::memory;
+use crate::model::cache;
 use crate::model::expand::Expanded;
 use crate::model::names::network_url;
 use crate::model::placement::Ratings;
 use crate::model::policy::Policy;
 use crate::model::problems::unavailable;
-use crate::model::{cache, schema};
 use base::id::MemberId;
 use lxd_member::context::Context;
 use lxd_member::db::Tx;
@@ -38,8 +38,6 @@ pub struct Needs {
     pub architectures: Vec<i64>,
     /// The volumes of the cluster that have the name in each disk of a new instance.
     pub volumes: Vec<Vec<Volume>>,
-    /// Whether the member has to start the instance when it has created it.
-    pub starts: bool,
     /// The node ids of the members that are chosen first, because they hold a replica.
     pub preferred: Vec<MemberId>,
     /// The node id of the member that the instance leaves, which is only chosen if no other one is suitable.
@@ -76,8 +74,6 @@ pub struct Candidate {
     is_other: bool,
     /// Its free memory in bytes, if that is known.
     memory: Option<u64>,
-    /// Whether its release ignores the field `start` of new instances.
-    is_outdated: bool,
     lacks_hypervisor: bool,
     /// Its virtual hardware, if that is known.
     platform: Option<Platform>,
@@ -169,7 +165,7 @@ impl Candidate {
             let free = Size::from_bytes(free).map(Size::human).unwrap_or_default();
             return Some(format!("has less free memory ({free}) than \"limits.memory\""));
         }
-        (needs.starts && self.is_outdated).then(|| "runs an earlier release".to_owned())
+        None
     }
 }
 
@@ -185,7 +181,6 @@ impl Candidates {
             is_online && member.state == members::State::Member && is_scheduled(member, group)
         };
 
-        let outdated = outdated(ctx).await?;
         let without_hypervisor = memory::without_hypervisor(ctx).await;
         let platforms = memory::platforms(ctx).await;
         let pools = cache::list(ctx, |tx, _| POOLS.absences(tx)).await?;
@@ -205,7 +200,6 @@ impl Candidates {
                     instances: count.map_or(0, |(_, count)| *count),
                     is_other: id != own,
                     memory: memory::of(ctx, id),
-                    is_outdated: outdated.contains(&id),
                     lacks_hypervisor: without_hypervisor.contains(&id),
                     platform: platforms.get(&id).cloned(),
                     missing_pools: missing(tx, id, paths::STORAGE_POOLS, &pools)?,
@@ -268,16 +262,6 @@ impl Candidates {
     pub(super) fn count(&mut self, node: MemberId) {
         self.0.iter_mut().filter(|one| one.id == node).for_each(|one| one.instances += 1);
     }
-}
-
-/// Returns the node ids of the other members whose release ignores the field `start` of new instances.
-pub(super) async fn outdated(ctx: &Context) -> Result<Vec<MemberId>> {
-    if schema::require_step(&ctx.db, schema::AFTER_SECOND_RELEASE).is_ok() {
-        return Ok(Vec::new());
-    }
-    let mut all = ctx.db.read_local(members::schemas).await?;
-    all.retain(|node, step| *node != ctx.node.id() && *step < schema::AFTER_SECOND_RELEASE);
-    Ok(all.into_keys().collect())
 }
 
 /// Returns whether `scheduler.instance` lets a member take an instance that is meant for a group or for any member.
@@ -369,14 +353,12 @@ mod tests {
             &devices,
         )
         .with_architecture(1);
-        let needs = Needs { starts: true, ..needs };
         type Case = (fn(&mut Candidate), &'static str);
-        let cases: [Case; 5] = [
+        let cases: [Case; 4] = [
             (|one| one.architecture = 4, "has another architecture"),
             (|one| one.missing_pools.push("p".into()), "lacks the storage pool \"p\""),
             (|one| one.missing_networks.push("br".into()), "lacks the network \"br\""),
             (|one| one.memory = Some(GIB), "has less free memory (1.00GiB)"),
-            (|one| one.is_outdated = true, "runs an earlier release"),
         ];
         for (spoil, reason) in cases {
             let mut all = members(&[(0, Some(8 * GIB)), (9, None)]);

@@ -109,7 +109,7 @@ pub async fn without_hypervisor(ctx: &Context) -> BTreeSet<MemberId> {
     all
 }
 
-/// Returns the last known free memory of a member in bytes. Members of earlier releases report none.
+/// Returns the last known free memory of a member in bytes.
 pub fn of(ctx: &Context, node: MemberId) -> Option<u64> {
     look_up(&known(ctx), ctx.node.id(), node)
 }

@@ -1,6 +1,6 @@
 //! Chooses the members for new instances and for those that leave their member.
 
-use super::candidates::{self, Needs};
+use super::candidates::Needs;
 use super::reservations::{self, Reservation, Wanted};
 use crate::model::policy::Policy;
 use crate::model::projects::Place;
@@ -40,19 +40,10 @@ pub async fn place_request(
     needs: &Needs,
 ) -> Result<Placement> {
     let wanted = Wanted { project: place.project, name: &request.name, needs };
-    let placement = match predetermined(ctx, place, target, request, needs).await? {
-        Some(placement) => placement,
-        None => choose(ctx, place, target, &wanted).await?,
-    };
-    if let Some(member) = placement.member.as_ref().filter(|_| request.start)
-        && candidates::outdated(ctx).await?.contains(&member.id)
-    {
-        return Err(Error::invalid(format_args!(
-            "Cluster member \"{}\" runs an earlier release; create the instance first, and then start it",
-            member.name
-        )));
+    match predetermined(ctx, place, target, request, needs).await? {
+        Some(placement) => Ok(placement),
+        None => choose(ctx, place, target, &wanted).await,
     }
-    Ok(placement)
 }
 
 /// Chooses the member to which an instance moves. `target` is a member or a group (`@group`). Returns `None` if it is

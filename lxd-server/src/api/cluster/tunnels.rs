@@ -7,9 +7,11 @@ use axum::extract::State;
 use lxd_member::access::Action;
 use lxd_member::context::Context;
 use lxd_member::error::Result;
+use lxd_reports::doctor;
 use lxd_resources::networks::probe::{self, Answer, Answers, Request};
 use shared_api::health::TunnelReport;
 use shared_api::paths;
+use std::time::Duration;
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {
@@ -20,7 +22,7 @@ pub(super) fn routes() -> Router {
 }
 
 async fn report(State(ctx): State<Context>) -> Result<Sync<TunnelReport>> {
-    probe::report(&ctx).await.map(Sync)
+    Box::pin(doctor::tunnels(&ctx, Duration::ZERO)).await.map(Sync)
 }
 
 async fn step_everywhere(

@@ -41,7 +41,7 @@ async fn redirect_browsers(request: Request, next: Next) -> Response {
 }
 
 /// Middleware: keeps browsers from running files, logs and other data of instances as a page or a script, which could
-/// read the session of the console. This also covers the responses of other members, which may run an earlier release.
+/// read the session of the console. This also covers the responses of other members.
 async fn isolate_downloads(mut response: Response) -> Response {
     let is_upgrade = response.status().is_informational();
     let headers = response.headers_mut();

@@ -182,17 +182,15 @@ impl Machines for Fake {
     }
 
     fn machine_state(&self, id: InstanceId) -> Option<State> {
-        let is_earlier = self.local().fault == Some(Fault::EarlierSupervisor);
         let state = self.with(id, |one| {
             let Guest { mirror, is_moving, .. } = &one.guest;
             let config = &one.instance.config;
             let cpus = machine::cpus(config).try_into().ok()?;
             let size = MachineSize { cpus, memory: machine::memory(config).bytes(0) };
-            let size = Some(size).filter(|_| !is_earlier);
             let state = State {
                 is_mirrored: mirror.is_some(),
                 is_moving: *is_moving,
-                size,
+                size: Some(size),
                 ..State::default()
             };
             one.instance.kind.has_block_disks().then_some(state)

@@ -1,4 +1,4 @@
-//! Durations, keys without effect, and values that members of earlier releases do not know.
+//! Durations, keys without effect, and keys that members of the preceding release do not know.
 
 use super::*;
 use crate::protection_status::warned;
@@ -24,21 +24,20 @@ fn a_duration_is_stored_as_written_and_has_the_effect_of_its_number() -> Outcome
 }
 
 #[test]
-fn new_keys_and_values_wait_for_the_last_member_of_an_earlier_release() -> Outcome {
+fn new_keys_wait_for_the_last_member_of_the_preceding_release() -> Outcome {
     let [one, _two, mut three] = cluster()?;
     one.on("node1").init("web", json!({}))?;
-    let shared = json!({"type": "disk", "source": "/a", "path": "/a", "source.shared": "true"});
+    let port = json!({"type": "proxy", "listen": "tcp:0.0.0.0:80", "connect": "tcp:0.0.0.0:80", "publish": "true"});
+    let profile = "/1.0/profiles/spare";
+    one.post("/1.0/profiles", json!({"name": "spare"}))?;
     let changes = [
-        ("/1.0/projects/default", config("images.remote_cache_expiry", "3")),
-        ("/1.0/projects/default", config("limits.disk.pool.other", "0")),
-        (WEB, config("security.protection.start", "true")),
-        (WEB, json!({"devices": {"a": shared}})),
-        ("/1.0", config("cluster.failover_time", "30s")),
-        (WEB, config("boot.autostart.delay", "5s")),
+        ("/1.0", config("backups.expected", "false")),
+        (profile, config("oci.init", "true")),
+        (profile, json!({"devices": {"port": port}})),
     ];
 
     three.stop(lxd_server::daemon::StopReason::Restart);
-    let earlier = "UPDATE nodes SET api_extensions = 0 WHERE name = 'node3'";
+    let earlier = "UPDATE nodes SET api_extensions = 349 WHERE name = 'node3'";
     let written =
         one.ctx().db.write_idempotent(|tx| tx.execute(earlier).context("write").map(drop));
     one.block_on(written).unwrap();

@@ -21,7 +21,7 @@ use lxd_resources::model::errors::host_error;
 use lxd_resources::model::locks::{data_lock, instance_lock, name_lock};
 use lxd_resources::model::names::instance_url;
 use lxd_resources::model::protect;
-use lxd_resources::model::{expand, missed, schema};
+use lxd_resources::model::{expand, missed};
 use lxd_resources::pools::mounted_pool;
 use serde::{Deserialize, Serialize};
 use shared_api::operations::Operation;
@@ -29,8 +29,6 @@ use std::time::Duration;
 
 /// Deletes the row of an instance whose member is offline, which frees its name and its addresses.
 pub(super) async fn abandon(ctx: &Context, who: &Caller, row: &Instance) -> Result<Operation> {
-    // A member of an earlier release would keep the container running.
-    schema::require_step(&ctx.db, schema::AFTER_SECOND_RELEASE)?;
     let deleted = ctx.db.write("abandon instance", |tx| {
         let expand::Expanded { row, config, .. } = expand::by_id(tx, row.id)?;
         if members::get(tx, row.node)?.is_some_and(|member| member.online) {

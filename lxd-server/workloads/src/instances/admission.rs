@@ -82,7 +82,7 @@ pub(super) async fn check_running(ctx: &Context, old: &Expanded, new: &Expanded)
     for [from, to] in [[old, new], [new, old]] {
         let devices = changed(&from.devices, &to.devices);
         let changes = Changes::of(&changed(&from.config, &to.config), &devices);
-        hardware::check_running(ctx, new, Source::Instance, &changes, devices.values()).await?;
+        hardware::check_running(ctx, new, Source::Instance, &changes).await?;
     }
     Ok(())
 }
@@ -118,8 +118,7 @@ pub(super) async fn check_inherited(
     changes.keys.retain(|key| !row.config.contains_key(key));
     changes.devices.retain(|name| !row.devices.contains_key(name));
 
-    let changed = Vec::from_iter(changes.devices.iter().filter_map(|name| devices.get(name)));
-    hardware::check_running(ctx, &found, Source::Profile, &changes, changed.into_iter()).await?;
+    hardware::check_running(ctx, &found, Source::Profile, &changes).await?;
     check_on_host(ctx, row.kind, config, devices, &changes).await
 }
 

@@ -115,7 +115,7 @@ async fn change(
     let platform = match former.row.kind.needs_hypervisor()
         && hardware_keys::is_incomplete(&requested.config)
     {
-        true => Box::pin(hardware::choose(ctx, place.who, place.project)).await?,
+        true => Some(Box::pin(hardware::choose(ctx, place.who, place.project)).await?),
         false => None,
     };
 

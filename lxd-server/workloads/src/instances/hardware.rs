@@ -6,7 +6,7 @@ use host::instance::MachineSize;
 use lxd_member::access::Caller;
 use lxd_member::context::Context;
 use lxd_member::db::Tx;
-use lxd_member::db::tables::{instances, new_keys};
+use lxd_member::db::tables::{instances, preceding};
 use lxd_member::error::{Error, Result};
 use lxd_resources::model::expand::Expanded;
 use lxd_resources::model::projects;
@@ -28,15 +28,11 @@ pub(super) enum Source {
     Profile,
 }
 
-/// Returns the hardware for a machine in a project, or `None` while a member only knows that of release 0.4.
-pub(super) async fn choose(ctx: &Context, who: &Caller, project: &str) -> Result<Option<Platform>> {
-    if !ctx.db.read(new_keys::all_have_fifth_release).await? {
-        return Ok(None);
-    }
-
+/// Returns the hardware for a machine in a project.
+pub(super) async fn choose(ctx: &Context, who: &Caller, project: &str) -> Result<Platform> {
     let platform = owned::shared_platform(ctx, who, project).await?;
-    let has_vendors = ctx.db.read(new_keys::all_have_sixth_release).await?;
-    Ok(Some(if has_vendors { platform } else { platform.of_vendor("") }))
+    let has_vendors = ctx.db.read(preceding::is_gone).await?;
+    Ok(if has_vendors { platform } else { platform.of_vendor("") })
 }
 
 /// Gives a new machine the latest hardware.
@@ -88,19 +84,15 @@ pub(super) fn import(config: &mut Map) {
     config.extend(keys.into_iter().map(|(key, value)| (key[EXPORTED.len()..].to_owned(), value)));
 }
 
-/// Rejects the changes that an instance does not accept while it runs. `devices` are those that were added, changed or
-/// removed.
-pub(super) async fn check_running<'a>(
+/// Rejects the changes that an instance does not accept while it runs.
+pub(super) async fn check_running(
     ctx: &Context,
     new: &Expanded,
     source: Source,
-    changes: &'a Changes,
-    devices: impl Iterator<Item = &'a Map>,
+    changes: &Changes,
 ) -> Result<()> {
-    let Some(state) = ctx.runtime.machine_state(new.row.id) else { return Ok(()) };
-    let Some(MachineSize { cpus, memory }) = state.size else {
-        return machine::check_live(&changes.keys, devices).map_err(Error::invalid);
-    };
+    let size = ctx.runtime.machine_state(new.row.id).and_then(|state| state.size);
+    let Some(MachineSize { cpus, memory }) = size else { return Ok(()) };
 
     // After a decrease, or an increase that is rolled back, the project would count less than the guest has.
     let project = ctx.db.read_local(|tx| projects::find(tx, &new.row.project)).await?;

@@ -293,7 +293,7 @@ fn set_cloud_init_id(tx: &mut Tx<'_>, id: InstanceId, value: String) -> Result<(
     instances::add_keys(tx, id, &Map::from([(CLOUD_INIT_ID.to_owned(), value)]))
 }
 
-/// Returns an id that changes with the keys for cloud-init. Members of earlier releases serve the same one.
+/// Returns an id that changes with the keys for cloud-init.
 fn hash(config: &Map) -> String {
     let keys =
         config.iter().filter(|(key, _)| *key == UUID || *key == META_DATA || is_cloud_init(key));

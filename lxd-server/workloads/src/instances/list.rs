@@ -37,10 +37,8 @@ pub struct HostState {
     /// Only in detailed lists.
     state: Option<InstanceState>,
     /// Only in detailed lists.
-    #[serde(default)]
     backups: Vec<InstanceBackup>,
-    /// The keys that describe the state. Owners of earlier releases send none, and would reject them in a change.
-    #[serde(default)]
+    /// The keys that describe the state.
     keys: Map,
 }
 

@@ -8,7 +8,7 @@ use base::id::InstanceId;
 use futures::FutureExt;
 use lxd_member::access::Caller;
 use lxd_member::context::Context;
-use lxd_member::db::tables::{instances, network_acls, new_keys};
+use lxd_member::db::tables::{instances, network_acls, preceding};
 use lxd_member::db::{Tx, new_id};
 use lxd_member::error::Result;
 use lxd_member::tasks::Task;
@@ -67,7 +67,7 @@ fn is_outdated(Expanded { row, devices, .. }: &Expanded) -> bool {
 
 /// Stores the converted ports of a locked instance, unless a member would not know them. Returns whether it has.
 async fn convert(ctx: &Context, id: InstanceId) -> Result<bool> {
-    if !ctx.db.read_local(new_keys::all_have_sixth_release).await? {
+    if !ctx.db.read_local(preceding::is_gone).await? {
         return Ok(false);
     }
 

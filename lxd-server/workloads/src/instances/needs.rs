@@ -22,7 +22,6 @@ pub async fn needs(ctx: &Context, place: Place<'_>, request: &InstancesPost) -> 
         return Needs::default();
     }
     let mut needs = ctx.db.read_local(|tx| read(tx, project, request)).await.unwrap_or_default();
-    needs.starts = request.start;
     if request.source.kind == "image" && !request.source.server.is_empty() {
         let kind = images::requested_kind(&request.kind).unwrap_or_default();
         let server = Server::of(&request.source, kind, who);

@@ -77,7 +77,7 @@ impl Planner<'_> {
         let Draft { who, project, .. } = self.draft;
         let is_new = !matches!(self.origin, Origin::Copy(_) | Origin::Backup(_));
         let platform = match kind.needs_hypervisor() && is_new {
-            true => Box::pin(hardware::choose(ctx, who, project)).await.map_err(failed)?,
+            true => Some(Box::pin(hardware::choose(ctx, who, project)).await.map_err(failed)?),
             false => None,
         };
 

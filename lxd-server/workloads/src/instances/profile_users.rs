@@ -51,7 +51,7 @@ impl Reach {
         if checked_keys(former).eq(checked_keys(new)) { Self::None } else { Self::Running }
     }
 
-    /// Returns the reach that a notification names. Members of earlier releases name none.
+    /// Returns the reach that a notification names.
     pub fn from_name(name: Option<&str>) -> Self {
         let narrow = [Self::Running, Self::None];
         narrow.into_iter().find(|reach| name == Some(reach.name())).unwrap_or_default()

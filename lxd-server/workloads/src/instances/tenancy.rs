@@ -3,7 +3,7 @@
 use super::on_host;
 use lxd_member::context::Context;
 use lxd_member::db::Tx;
-use lxd_member::db::tables::new_keys;
+use lxd_member::db::tables::preceding;
 use lxd_member::db::tables::projects::{self, Project};
 use lxd_member::error::Result;
 use lxd_resources::model::expand::Expanded;
@@ -22,9 +22,7 @@ pub(super) fn isolate(
     kind: InstanceKind,
     config: &mut Map,
 ) -> Result<()> {
-    if is_restricted(&project.config)
-        && kind == InstanceKind::Container
-        && new_keys::all_have_sixth_release(tx)?
+    if is_restricted(&project.config) && kind == InstanceKind::Container && preceding::is_gone(tx)?
     {
         config.insert(idmap::IS_ISOLATED.to_owned(), "true".to_owned());
     }

@@ -3,7 +3,7 @@
 use lxd_member::db::Tx;
 use lxd_member::db::tables::objects::POOLS;
 use lxd_member::db::tables::replicas::Replicated;
-use lxd_member::db::tables::{config, members, reports};
+use lxd_member::db::tables::{config, members};
 use lxd_member::error::Result;
 use shared_api::config::pool::capabilities;
 use shared_api::config::{Effective, setting};
@@ -17,11 +17,11 @@ pub(super) struct RemotePools {
 }
 
 impl RemotePools {
-    /// Reads the pools. There are none on a standalone server, or while a member runs a release without failovers.
+    /// Reads the pools. There are none on a standalone server.
     pub(super) fn read(tx: &mut Tx<'_>) -> Result<Self> {
         let mut pools = POOLS.list(tx)?;
         pools.retain(|pool| capabilities(&pool.kind).clones_across_members);
-        if pools.is_empty() || members::schemas(tx)?.len() < 2 || !reports::are_supported(tx)? {
+        if pools.is_empty() || members::schemas(tx)?.len() < 2 {
             return Ok(Self::default());
         }
 

@@ -12,8 +12,6 @@ use std::time::Duration;
 #[derive(Clone, Copy, Debug)]
 pub struct Terms {
     pub timing: Timing,
-    /// Whether `cluster.failover_time` is set, but waits for the upgrade of a member.
-    pub awaits_upgrade: bool,
     suspension: Option<Timestamp>,
 }
 
@@ -22,14 +20,12 @@ impl Terms {
         let keys = config::all(tx)?;
         let seconds = |key| Duration::from_secs(Effective::server(&keys).parsed(key));
 
-        let chosen = Timing::new(seconds(setting::server::CLUSTER_FAILOVER_TIME));
-        let awaits_upgrade = chosen != Timing::default() && !leases::have_lengths(tx)?;
-        let mut timing = if awaits_upgrade { Timing::default() } else { chosen };
+        let mut timing = Timing::new(seconds(setting::server::CLUSTER_FAILOVER_TIME));
 
         let patience = seconds(setting::server::CLUSTER_HEALING_THRESHOLD)
             .saturating_sub(with_margin(timing.lease));
         timing.silence = timing.silence.max(patience);
-        Ok(Self { timing, awaits_upgrade, suspension: leases::suspension(tx)? })
+        Ok(Self { timing, suspension: leases::suspension(tx)? })
     }
 
     /// Returns the end of the suspension, unless it has passed.
@@ -48,24 +44,12 @@ impl Terms {
 mod tests {
     use super::*;
     use lxd_member::db::{Database, testing};
-    use lxd_member::release::SCHEMA;
     use shared_api::config::Map;
 
     async fn set(db: &Database, key: &str, value: &str) -> Terms {
         let keys = Map::from([(key.to_owned(), value.to_owned())]);
         db.write_idempotent(|tx| config::set(tx, &keys)).await.unwrap();
         db.read(Terms::read).await.unwrap()
-    }
-
-    #[tokio::test]
-    async fn other_lengths_wait_for_the_upgrade() {
-        let db = testing::with_schema(&SCHEMA[..23]).await;
-        let terms = set(&db, setting::server::CLUSTER_FAILOVER_TIME.name, "5").await;
-        assert_eq!((terms.timing, terms.awaits_upgrade), (Timing::default(), true));
-
-        let error =
-            db.write_idempotent(|tx| leases::suspend(tx, Timestamp::MAX)).await.unwrap_err();
-        assert!(error.message.contains("finish the upgrade"), "{error}");
     }
 
     #[tokio::test]

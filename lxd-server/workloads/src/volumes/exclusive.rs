@@ -5,7 +5,6 @@ use super::attached;
 use base::id::InstanceId;
 use lxd_member::access::{Action, Caller, authorize};
 use lxd_member::db::Tx;
-use lxd_member::db::tables::new_keys;
 use lxd_member::db::tables::volumes::Volume;
 use lxd_member::error::{Error, Result};
 use lxd_resources::model::expand::Expanded;
@@ -79,9 +78,6 @@ impl Selection {
     }
 
     /// Returns the selected volumes of an instance.
-    ///
-    /// # Errors
-    /// It has some while a member runs an earlier release, which could not restore their snapshots.
     pub(crate) fn disks(self, tx: &mut Tx<'_>, instance: &Expanded) -> Result<Vec<Disk>> {
         if self == Self::None {
             return Ok(Vec::new());
@@ -90,9 +86,6 @@ impl Selection {
         let group = self.group(tx, instance)?;
         let mut all = disks_of(tx, instance, &group)?;
         all.retain(|disk| disk.is_part_of(instance.row.id));
-        if self == Self::Group || !all.is_empty() {
-            new_keys::require_fifth_release(tx)?;
-        }
         Ok(all)
     }
 }

@@ -164,19 +164,3 @@ fn a_killed_pull_leaves_nothing_behind() -> Result<()> {
     init(host, "web", &registry.source("app"))?;
     rack.finish()
 }
-
-#[test]
-fn pulls_wait_for_the_upgrade_of_all_members() -> Result<()> {
-    let rack = Rack::new("registry-upgrade", Flavour::Ours, 2)?;
-    let mut cluster = Cluster::form(&rack)?;
-    let registry = Registry::start(&rack)?;
-    let host = &rack.hosts[0];
-
-    // A running member would record its extensions again.
-    cluster.daemons.remove(1).stop()?;
-    host.lxd(&["sql", "global", "UPDATE nodes SET api_extensions = 0 WHERE name = 'node2'"], "")?;
-
-    fails(copy(host, "default", &registry.source("busybox")), "finish the upgrade")?;
-    assert_eq!(registry.requests("/v2/"), 0);
-    rack.finish()
-}

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, ensure};
 use shared_api::backups::{FilesPost, RestorePost, Selector, Subject};
-use shared_api::{extensions, paths};
+use shared_api::paths;
 
 use super::repository::{Repository, TargetName};
 use super::selection::{self, Moment};
@@ -103,12 +103,12 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
     ensure!(!identities, "--identities only applies to --all");
     if let Some(destination) = arguments.database {
         let repository = target.connect(ctx).await?;
-        let source = moment.select(&repository.client, selection::database()).await?;
+        let source = moment.select(&repository.client, selection::database());
         return download::database(ctx, &repository, source, &destination).await;
     }
     let (subject, name) = selection::split(arguments.volume, arguments.instance, arguments.name)?;
     let repository = target.connect(ctx).await?;
-    let source = moment.select(&repository.client, subject).await?;
+    let source = moment.select(&repository.client, subject);
     let Some(path) = arguments.file else {
         return arguments.placement.restore(&repository, source, name).await;
     };
@@ -127,9 +127,6 @@ impl Placement {
         name: Option<String>,
     ) -> anyhow::Result<()> {
         let Self { storage, member, target_project, replace, start, reuse_volumes, group } = self;
-        if group {
-            repository.client.require(extensions::GROUPS, "--group").await?;
-        }
 
         let path = paths::of_target(paths::TARGET_RESTORE, &repository.name);
         let query = context::target(member.as_deref());

@@ -3,7 +3,7 @@
 use anyhow::ensure;
 use serde_json::json;
 use shared_api::backups::Reach;
-use shared_api::{extensions, paths};
+use shared_api::paths;
 
 use crate::commands::backup::repository::{Repository, TargetName};
 use crate::context::Context;
@@ -29,7 +29,7 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
     ctx.ui.data(table::render(arguments.output.format, &members, rows)?)?;
     let failed = Vec::from_iter(members.iter().filter(|one| !one.error.is_empty()).map(member));
     ensure!(failed.is_empty(), "The repository cannot be opened on {}", failed.join(", "));
-    if arguments.quick || !repository.client.supports(extensions::BACKUP_CHECKS).await? {
+    if arguments.quick {
         return Ok(());
     }
 

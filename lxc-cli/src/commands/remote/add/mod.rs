@@ -347,7 +347,7 @@ async fn is_trusted(client: &Client) -> anyhow::Result<bool> {
     Ok(server.auth == "trusted")
 }
 
-/// Explains why a new identity will see nothing. Earlier releases have no identities.
+/// Explains why a new identity will see nothing.
 async fn warn_without_permissions(ctx: &Context, client: &Client) -> anyhow::Result<()> {
     if let Ok(current) = client.get::<IdentityInfo>(paths::CURRENT_IDENTITY).await
         && current.fine_grained

@@ -82,7 +82,8 @@ impl Task<Context> for ControlLoop {
         let status = status_of(&replica);
         let upgraded = follow_schema(ctx).await;
         shutdown::report_return(ctx).await;
-        let stepped = if status.leads() && member::is_clustered(ctx) {
+        let may_lead = member::is_clustered(ctx) && ctx.db.require_supported().is_ok();
+        let stepped = if status.leads() && may_lead {
             let since = *self.led_since.get_or_insert_with(Instant::now);
             run_step(ctx, &replica, since, &mut self.joiners).await
         } else {
@@ -112,14 +113,12 @@ impl Task<Context> for ControlLoop {
     }
 }
 
-/// Upgrades an older schema, or gives up the leadership if the schema is newer than this release's.
+/// Upgrades an older schema, and gives up the leadership if this release cannot serve with the schema.
 async fn follow_schema(ctx: &Context) -> Result<()> {
-    ctx.db.check_schema();
+    let advanced = upgrade::advance(&ctx.db).await;
     if ctx.db.require_supported().is_err() {
         transfer_leadership(ctx).await;
-        return Ok(());
     }
-    let advanced = upgrade::advance(&ctx.db).await;
     advanced.inspect_err(|error| tracing::debug!("Database upgrade postponed: {}", error.chain()))
 }
 

@@ -2,7 +2,7 @@
 //!
 //! The member reports `STOPPING` as its health problem. The leader then assigns the roles as if the member were
 //! evacuated, so the vote only moves if another member can take it. Nothing is stored: the report ends with the
-//! member's connections. Leaders of earlier releases show the report but do not act on it.
+//! member's connections.
 
 use super::control_loop::{apply, observed, stored, transfer_leadership, view};
 use super::roles;

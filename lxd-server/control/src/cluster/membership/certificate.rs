@@ -16,7 +16,7 @@ use lxd_member::peers::lookup;
 use lxd_member::peers::notify::{self, Notice};
 use lxd_member::tasks::{LastRun, Task};
 use lxd_member::tls::{self, KeyPair};
-use lxd_resources::model::{member, schema};
+use lxd_resources::model::member;
 use shared_api::cluster::{ClusterCertificatePut, VoidTokens};
 use shared_api::paths;
 use std::sync::Arc;
@@ -36,7 +36,6 @@ pub async fn replace_certificate(
     caller: &Caller,
 ) -> Result<VoidTokens> {
     member::require_clustered(ctx)?;
-    schema::require_step(&ctx.db, schema::CERTIFICATE)?;
     let certificate = &request.cluster_certificate;
     let key = &request.cluster_certificate_key;
     let key_pair = check(certificate, key)?;
@@ -125,7 +124,7 @@ pub async fn use_stored_certificate(ctx: &Context) -> Result<()> {
 
 /// Presents the cluster certificate in this member's replica.
 async fn present_certificate(ctx: &Context) -> Result<()> {
-    if !ctx.node.is_clustered() || schema::require_step(&ctx.db, schema::CERTIFICATE).is_err() {
+    if !ctx.node.is_clustered() {
         return Ok(());
     }
 

@@ -13,8 +13,8 @@ use lxd_member::db::tables::tokens::{self, End, FAILURE_DOMAIN, Join, Token};
 use lxd_member::db::tables::{config, members};
 use lxd_member::error::{Error, Kind, Result};
 use lxd_resources::everywhere::ObjectKind;
+use lxd_resources::model::member;
 use lxd_resources::model::tokens as token_view;
-use lxd_resources::model::{member, schema};
 use lxd_resources::networks::Networks;
 use lxd_resources::pools::Pools;
 use serde_json::Map;
@@ -169,7 +169,7 @@ pub async fn admit(
     caller: &Caller,
 ) -> Result<()> {
     member::require_clustered(ctx)?;
-    schema::require_done(&ctx.db)?;
+    ctx.db.require_own_schema()?;
 
     let source = caller.address().map(|address| address.ip());
     if matches!(credential, Credential::Token(_)) {

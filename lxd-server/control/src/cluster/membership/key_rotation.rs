@@ -18,7 +18,7 @@ use lxd_member::error::{Error, Kind, Result};
 use lxd_member::peers::lookup;
 use lxd_member::tasks::{LastRun, Task};
 use lxd_member::tls::{Authority, RotationStep};
-use lxd_resources::model::{member, schema};
+use lxd_resources::model::member;
 use lxd_resources::networks::encryption;
 use shared_api::cluster::VoidTokens;
 use shared_api::paths;
@@ -38,7 +38,6 @@ const INTERVAL: Duration = Duration::from_millis(200);
 /// case it continues.
 pub async fn rotate_keys(ctx: &Context, caller: &Caller) -> Result<VoidTokens> {
     member::require_clustered(ctx)?;
-    schema::require_step(&ctx.db, schema::KEY_ROTATION)?;
 
     let new = Authority::generate(&ctx.node.replica().membership.cluster)?;
     let others = lookup::answering(ctx).await?;
@@ -123,9 +122,7 @@ fn require_all_members(tx: &mut Tx<'_>, responding: &[MemberId]) -> Result<()> {
 /// The steps are to trust both authorities, to present a new certificate, and to trust only the new authority. Members
 /// are at most one step apart, so any two can connect.
 async fn take_step(ctx: &Context) -> Result<()> {
-    let is_possible =
-        member::is_clustered(ctx) && schema::require_step(&ctx.db, schema::KEY_ROTATION).is_ok();
-    if !is_possible || ctx.db.read_local(key_rotation::get).await?.is_none() {
+    if !member::is_clustered(ctx) || ctx.db.read_local(key_rotation::get).await?.is_none() {
         return Ok(());
     }
 

@@ -15,12 +15,11 @@ use lxd_member::db::Tx;
 use lxd_member::db::tables::members::{self, State};
 use lxd_member::db::tables::{certificates, instances, removals, volumes};
 use lxd_member::error::{Error, ErrorContext, Kind, Result};
-use lxd_member::jobs::{SharedUndo, StoredAction};
 use lxd_member::peers::{Remote, lookup};
 use lxd_resources::everywhere;
 use lxd_resources::model::isos;
 use lxd_resources::model::links::{self, Change, Named, Referent};
-use lxd_resources::model::{member, schema};
+use lxd_resources::model::member;
 use lxd_resources::networks::Networks;
 use lxd_resources::pools::Pools;
 use serde::{Deserialize, Serialize};
@@ -53,10 +52,6 @@ pub async fn remove(ctx: &Context, name: &str, force: bool, caller: &Caller) -> 
     let history = cluster::history::of_leaving(ctx, name).await;
     let now = clock::now();
     let own = ctx.node.id();
-    let share = match schema::require_step(&ctx.db, schema::AFTER_FIRST_RELEASE) {
-        Ok(()) => SharedUndo::Present,
-        Err(_) => SharedUndo::former,
-    };
     let write = ctx.db.write("remove", |tx| {
         let member = members::by_name(tx, name)?;
         let member = member.filter(|member| member.state != State::Joining);
@@ -88,7 +83,7 @@ pub async fn remove(ctx: &Context, name: &str, force: bool, caller: &Caller) -> 
         }
         protection::require_rescued(tx, member.id)?;
         instances::delete_on_member(tx, member.id)?;
-        delete_member(tx, &member, now, attended, share)?;
+        delete_member(tx, &member, now, attended)?;
         Ok(RemovedMember { node: member.id, address: member.address, attended })
     });
     let removed = write.await?;
@@ -159,11 +154,10 @@ fn delete_member(
     member: &members::Member,
     removed_at: Timestamp,
     attended: bool,
-    share: fn(StoredAction) -> SharedUndo,
 ) -> Result<()> {
     let mut parts = everywhere::delete_actions::<Pools>(tx, member.id)?;
     parts.extend(everywhere::delete_actions::<Networks>(tx, member.id)?);
-    let parts = serde_json::to_string(&Vec::from_iter(parts.into_iter().map(share)))
+    let parts = serde_json::to_string(&parts)
         .context("encode the pools and networks of a removed member")?;
     if let Some(fingerprint) = certificates::of_member(tx, &member.name)? {
         certificates::delete(tx, &fingerprint)?;

@@ -10,7 +10,6 @@ use lxd_member::error::Result;
 use lxd_member::jobs::Job;
 use lxd_member::tls::KeyPair;
 use lxd_resources::everywhere;
-use lxd_resources::model::schema;
 use lxd_resources::networks::Networks;
 use shared_api::name::MemberName;
 use std::sync::Arc;
@@ -23,7 +22,7 @@ use std::sync::Arc;
 pub async fn bootstrap(ctx: &Context, name: &MemberName, address: &str) -> Result<()> {
     let create = ctx.jobs.run(ctx, "Creating bootstrap node", [MEMBERSHIP], async |job| {
         activation::require_standalone(ctx)?;
-        schema::require_done(&ctx.db)?;
+        ctx.db.require_own_schema()?;
         create(ctx, job, name, address).await
     });
     create.await

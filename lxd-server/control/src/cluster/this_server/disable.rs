@@ -10,7 +10,7 @@ use lxd_member::db::tables::{
 use lxd_member::error::{Error, Result};
 use lxd_member::tls;
 use lxd_resources::everywhere;
-use lxd_resources::model::{member, schema};
+use lxd_resources::model::member;
 use lxd_resources::networks::Networks;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -31,7 +31,7 @@ pub(super) async fn disable(ctx: &Context) -> Result<()> {
 /// Runs the steps of [`disable`].
 async fn end_cluster(ctx: &Context) -> Result<()> {
     member::require_clustered(ctx)?;
-    schema::require_done(&ctx.db)?;
+    ctx.db.require_own_schema()?;
     require_last_member(ctx).await?;
 
     // The TLS settings are built before the write, so their failure leaves the cluster as it is.

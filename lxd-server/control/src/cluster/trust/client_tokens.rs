@@ -14,7 +14,7 @@ use lxd_member::db::tables::identities::{self, Identity};
 use lxd_member::db::tables::{config, members};
 use lxd_member::error::{Error, Result};
 use lxd_member::history::Detailed;
-use lxd_resources::model::{member, projects, schema, tokens};
+use lxd_resources::model::{member, projects, tokens};
 use serde::{Deserialize, Serialize};
 use shared_api::auth::AuthMethod;
 use shared_api::certificates::{AddToken, AddTokenMetadata, CertificatesPost};
@@ -36,7 +36,6 @@ enum Redeemed {
 
 /// Creates a token for one client, with the name, restriction and projects of the request.
 pub async fn create(ctx: &Context, request: &CertificatesPost) -> Result<Operation> {
-    schema::require_step(&ctx.db, schema::CLIENT_TOKENS)?;
     if request.kind != "client" {
         return Err(Error::invalid("Tokens can only be issued for client certificates"));
     }
@@ -77,9 +76,6 @@ pub async fn create(ctx: &Context, request: &CertificatesPost) -> Result<Operati
 
 /// Returns the valid tokens, each as a running operation like LXD.
 pub async fn operations(ctx: &Context) -> Result<Vec<Operation>> {
-    if schema::require_step(&ctx.db, schema::CLIENT_TOKENS).is_err() {
-        return Ok(Vec::new());
-    }
     let now = clock::now();
     let tokens = ctx.db.read(client_tokens::list).await?;
     let valid = tokens.into_iter().filter(|token| !is_expired(token, now));
@@ -97,7 +93,6 @@ pub async fn redeem(
     new: &Certificate,
     caller: &Caller,
 ) -> Result<String> {
-    schema::require_step(&ctx.db, schema::CLIENT_TOKENS)?;
     let row = lxd_member::db::new_id();
     let now = clock::now();
     let write = ctx.db.write("redeem", |tx| {

@@ -25,7 +25,7 @@ use lxd_member::context::Context;
 use lxd_member::db::Tx;
 use lxd_member::db::tables::members::Member;
 use lxd_member::db::tables::{failovers, instances};
-use lxd_member::error::{Error, ErrorContext, Kind, Result};
+use lxd_member::error::{Error, ErrorContext, Result};
 use lxd_member::operations::NewOperation;
 use lxd_member::peers::lookup;
 use lxd_resources::model::names::instance_url;
@@ -224,18 +224,10 @@ pub(crate) async fn ask_owner(
     }
 
     let owner = lookup::existing(ctx, member.id).await?;
-    let outcomes = tokio::select! {
+    tokio::select! {
         outcomes = owner.remote.compute(paths::INTERNAL_FAILOVER_SURRENDER, &request) => outcomes,
         () = lookup::silent(ctx, owner.id) => Err(owner.remote.lost()),
-    };
-
-    outcomes.map_err(|error| match error.kind {
-        Kind::NotFound => Error::conflict(format_args!(
-            "Cluster member \"{}\" runs an earlier release; upgrade or evacuate it, or run \"lxd shutdown\" on it",
-            member.name
-        )),
-        _ => error,
-    })
+    }
 }
 
 /// Fences a member and waits for the end of its lease. It is an error if the member returns meanwhile.

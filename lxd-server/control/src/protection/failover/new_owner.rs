@@ -37,7 +37,6 @@ use std::collections::BTreeMap;
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct Takeover {
     pub(crate) instance: InstanceId,
-    /// Earlier releases only know fences.
     #[serde(rename = "fence")]
     pub(crate) proof: Proof,
     /// Whether no operator has vouched that the owner's host is off, so that the instance has to be guarded.
@@ -54,7 +53,7 @@ pub(crate) enum Proof {
     Revoked { node: MemberId, version: i64 },
 }
 
-/// The answer of a member that has become the owner. Earlier releases send no fields.
+/// The answer of a member that has become the owner.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Taken {

@@ -47,10 +47,7 @@ pub async fn end(ctx: &Context, who: &Caller) -> Result<Suspension> {
         ctx.events.lifecycle("failover-resumed", paths::PROTECTION, who, None);
     }
 
-    match ctx.db.read(leases::have_lengths).await? {
-        true => confirm_all(ctx, None).await,
-        false => Ok(Suspension::default()),
-    }
+    confirm_all(ctx, None).await
 }
 
 /// Returns the warning about a suspension.
@@ -81,11 +78,6 @@ impl Leases {
     /// Adds the suspension to the status of an instance, and the ways in which its owner's lease departs from the terms.
     pub(crate) fn describe(&self, shown: &mut Protection, owner: &Member, now: Timestamp) {
         let Some(lengths) = self.lengths.get(&owner.id).filter(|_| shown.guarded) else { return };
-
-        if self.terms.awaits_upgrade {
-            let text = "cluster.failover_time has no effect until all members are upgraded";
-            shown.problems.push(text.to_owned());
-        }
 
         match self.terms.suspended_until(now) {
             Some(until) if now + lengths.length >= until => shown.suspended_until = Some(until),

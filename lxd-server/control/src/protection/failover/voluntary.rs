@@ -16,7 +16,6 @@ use lxd_member::db::new_id;
 use lxd_member::error::{Error, ErrorContext, Result};
 use lxd_member::tasks::{GUARDING, Task};
 use lxd_resources::model::locks::instance_lock;
-use lxd_resources::model::schema;
 use lxd_workloads::instances::{dependencies, state};
 use lxd_workloads::replicas::scope::{self, Scope};
 use lxd_workloads::replicas::{replicate_now, retention};
@@ -120,9 +119,6 @@ async fn release(ctx: &Context, scopes: &[&Scope], extent: Extent) -> Result<Pro
         // A takeover would cut this host off from the volumes of all its instances.
         return Err(Error::conflict("Its member responds; use \"lxc move\""));
     }
-
-    // A holder of an earlier release would reject the proof.
-    schema::require_step(&ctx.db, schema::AFTER_THIRD_RELEASE)?;
 
     let mut has_damage = false;
     for scope in scopes {

@@ -86,7 +86,7 @@ pub(crate) enum Forecast {
     NoData(String),
 }
 
-/// Asks members about instances, and returns the answers by node id. Members of earlier releases give none.
+/// Asks members about instances, and returns the answers by node id.
 pub(crate) async fn ask_all(
     ctx: &Context,
     questions: &BTreeMap<MemberId, Vec<InstanceId>>,

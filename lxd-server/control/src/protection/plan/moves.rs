@@ -30,7 +30,6 @@ pub(crate) async fn foresee_moves(
     for PlannedMove { instance, target } in moves {
         let id = instance.row.id;
         let forecast = match answers.get(&target.id).and_then(|answer| answer.forecasts.get(&id)) {
-            // Earlier releases only check an instance of which they have a replica.
             None | Some(Forecast::NoData(_)) => &Forecast::Unchecked,
             Some(forecast) => forecast,
         };

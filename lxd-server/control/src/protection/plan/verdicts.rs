@@ -280,7 +280,7 @@ pub(crate) fn is_meant_to_fail_over(scope: &Scope) -> bool {
 }
 
 fn no_answer(member: &str) -> String {
-    format!("Not checked on \"{member}\", which is busy or runs an earlier release")
+    format!("Not checked on \"{member}\", which does not answer in time")
 }
 
 /// Returns the instances that each member has to examine. All owners are asked, because they know the outages.

@@ -26,7 +26,7 @@ pub(super) async fn update(instance: &Instance, devices: &Devices) -> Result<Lay
     Ok(layout)
 }
 
-/// Stores the addresses of an arriving guest that has no layout, because it comes from a member of release 0.4.
+/// Stores the addresses of an arriving guest that has no layout, because release 0.4 has started it.
 pub(super) async fn adopt(instance: &Instance, blueprint: &Blueprint) -> Result<(), Error> {
     let adopted = async {
         if read(instance)? != Layout::default() {

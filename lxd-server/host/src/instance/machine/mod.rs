@@ -97,12 +97,12 @@ pub(super) async fn receive(
 
 /// Applies the limits and devices of a running machine. After an error, the caller applies the former ones.
 pub(super) async fn change(container: &Container, instance: &Instance) -> Result<(), Error> {
+    let record = Record::for_change(container)?;
+
     // The attachments depend on the types of all sources.
     shared_paths::require(&instance.devices).await?;
     start::refresh(container, &sandbox::limits(instance)?)?;
 
-    let record =
-        Record::of(container).ok_or_else(|| Error::Change("The VM has no record".into()))?;
     let size = hardware::size(instance);
     if size.memory > record.memory {
         hardware::require_memory(size.memory).map_err(Error::Change)?;
@@ -115,10 +115,7 @@ pub(super) async fn change(container: &Container, instance: &Instance) -> Result
     wanted.sandbox.extend(attached.clone().into_iter().filter(|(name, _)| sandbox::is_own(name)));
 
     let apply = async |devices, size| {
-        let request = match record.has_layout {
-            true => Request::Configure(configuration(instance, devices, size).await?),
-            false => Request::Devices(devices),
-        };
+        let request = Request::Configure(configuration(instance, devices, size).await?);
         let sent = send(container, request, None).await;
         if sent.as_ref().is_ok_and(|answer| *answer == json!(Outcome::Mirrored)) {
             return Err(Error::Mirrored);

@@ -8,6 +8,8 @@ use machines::spec::Size;
 use machines::{Pending, State};
 use serde::{Deserialize, Serialize};
 
+use crate::instance::Error;
+
 /// The name of the [`Record`] among those of the container.
 const RECORD: &str = "machine";
 
@@ -20,7 +22,7 @@ pub(in crate::instance) struct Record {
     pub memory: u64,
     /// The event whose templates were offered to the guest.
     pub template_event: Option<String>,
-    /// Whether the supervisor takes the addresses of devices from the daemon. That of release 0.4 chooses them itself.
+    /// Whether the supervisor takes the addresses of devices from the daemon. Records of release 0.4 lack the field.
     #[serde(default)]
     pub has_layout: bool,
 }
@@ -29,6 +31,16 @@ impl Record {
     /// Returns the record, or `None` if the container is no sandbox.
     pub(in crate::instance) fn of(container: &Container) -> Option<Self> {
         serde_json::from_slice(&fs::read(container.directory().join(RECORD)).ok()?).ok()
+    }
+
+    /// Returns the record of a running machine whose supervisor accepts changes.
+    pub(super) fn for_change(container: &Container) -> Result<Self, Error> {
+        let reason = match Self::of(container) {
+            Some(record) if record.has_layout => return Ok(record),
+            Some(_) => "An earlier release has started the VM; restart the instance to change it",
+            None => "The VM has no record",
+        };
+        Err(Error::Change(reason.to_owned()))
     }
 
     pub(super) fn write(&self, container: &Container) -> io::Result<()> {
@@ -101,4 +113,23 @@ fn with_host_names(mut guest: Vec<Interface>, sandbox: &[Interface]) -> Vec<Inte
         interface.host_name = outer.map(|outer| outer.host_name.clone()).unwrap_or_default();
     }
     guest
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_machine_that_release_0_4_has_started_asks_for_a_restart_before_a_change() {
+        let directory = tempfile::tempdir().unwrap();
+        let container = Container::new("1", directory.path());
+        let stored = r#"{"volume":"/volume","cpus":1,"memory":1024,"template_event":null}"#;
+        fs::write(container.directory().join(RECORD), stored).unwrap();
+
+        let error = Record::for_change(&container).err().unwrap();
+        assert!(error.to_string().contains("restart the instance"), "{error}");
+
+        Record { has_layout: true, ..Record::of(&container).unwrap() }.write(&container).unwrap();
+        assert_eq!(Record::for_change(&container).unwrap().cpus, 1);
+    }
 }

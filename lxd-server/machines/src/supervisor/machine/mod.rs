@@ -159,7 +159,7 @@ impl Machine {
             Request::Mirror(disks) => self.mirror(&disks, call.take_stream()?, release).await?,
             Request::EndMirror => self.end_mirror().await?,
             Request::Leave => self.leave(call.take_stream()?).await?,
-            Request::Devices(_) | Request::Arrive { .. } => {
+            Request::Arrive { .. } => {
                 return Err(Error::other("The machine already runs"));
             }
             Request::FinishTransfer => self.finish_transfer().await?,

@@ -41,12 +41,8 @@ pub(super) fn follow_move(tx: &mut Tx<'_>, former: VolumeId, new: VolumeId) -> R
     insert(tx, former, Heir { id: new, restored: None })
 }
 
-/// Records the heir of an object and of those that it has continued. Does nothing during the upgrade that adds the table.
+/// Records the heir of an object and of those that it has continued.
 pub fn insert(tx: &mut Tx<'_>, former: VolumeId, heir: Heir) -> Result<()> {
-    if !super::has_table(tx, "backup_heirs")? {
-        return Ok(());
-    }
-
     let restored = heir.restored.map(|time| time.to_string()).unwrap_or_default();
     for statement in [
         "UPDATE backup_heirs SET heir = ?2, restored = iif(restored = '', ?3, restored) WHERE heir = ?1",

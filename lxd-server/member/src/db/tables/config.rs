@@ -23,7 +23,7 @@ pub fn get(tx: &mut Tx<'_>, key: &str) -> Result<Option<String>> {
 
 /// Sets the given keys and keeps the others. An empty value unsets its key.
 pub fn set(tx: &mut Tx<'_>, changes: &Map) -> Result<()> {
-    super::new_keys::require_support(tx, changes)?;
+    super::preceding::check_keys(tx, changes)?;
     for (key, value) in changes {
         let change = if value.is_empty() {
             sqlx::query("DELETE FROM config WHERE key = ?").bind(key)

@@ -73,8 +73,9 @@ impl Tables {
         config: &Map,
         devices: &Devices,
     ) -> Result<()> {
-        super::new_keys::require_instance(tx, config)?;
-        super::new_keys::require_devices(tx, devices)?;
+        for keys in devices.values().chain([config]) {
+            super::preceding::check_keys(tx, keys)?;
+        }
         let Self { table, column } = self;
         let keys: Vec<_> =
             config.iter().map(|(key, value)| (object, key.as_str(), value.as_str())).collect();

@@ -81,12 +81,8 @@ pub fn order(tx: &mut Tx<'_>) -> Result<Order> {
     row.context("read the ACME order")?.map_or(Ok(Order::default()), |row| json(&row, 0))
 }
 
-/// Replaces the state of the order. The default needs no row, so it can be set during an upgrade.
+/// Replaces the state of the order.
 pub fn set_order(tx: &mut Tx<'_>, order: &Order) -> Result<()> {
-    if *order == Order::default() {
-        return tx.execute("DELETE FROM acme_order").map(drop).context("delete the ACME order");
-    }
-
     let state = serde_json::to_string(order).context("write the ACME order")?;
     let replace = sqlx::query("REPLACE INTO acme_order (one, state) VALUES (1, ?)").bind(state);
     tx.execute(replace).map(drop).context("store the ACME order")

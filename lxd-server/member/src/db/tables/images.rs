@@ -1,7 +1,7 @@
 //! Images (`images`), their aliases (`images_aliases`) and the members that have their files (`images_nodes`).
 
 use crate::db::Tx;
-use crate::db::tables::{insert_keys, json, new_keys};
+use crate::db::tables::{insert_keys, json};
 use crate::error::{Error, ErrorContext, Result};
 use base::id::{MemberId, ProjectId};
 use replicated_sqlite::SqliteRow;
@@ -98,18 +98,11 @@ pub fn by_source(tx: &mut Tx<'_>, project: ProjectId, source: &Source) -> Result
     rows.context("find the image of a server")?.iter().map(image).collect()
 }
 
-/// Returns an error unless all members know images of this type. Needs a transaction that may write.
-pub fn require_support(tx: &mut Tx<'_>, kind: InstanceKind) -> Result<()> {
-    if kind.needs_hypervisor() { new_keys::require_machines(tx) } else { Ok(()) }
-}
-
 /// Stores a new image with its properties, aliases and source.
 ///
 /// # Errors
 /// The project has the image, or one of the aliases.
 pub fn insert(tx: &mut Tx<'_>, project: ProjectId, new: &Image) -> Result<()> {
-    require_support(tx, new.kind)?;
-
     let insert = "INSERT INTO images (id, project_id, fingerprint, filename, size, public, cached, auto_update,
             architecture, creation_date, expiry_date, upload_date, last_use_date)
         VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?) ON CONFLICT (project_id, fingerprint) DO NOTHING";

@@ -273,10 +273,6 @@ pub fn counts(tx: &mut Tx<'_>) -> Result<Vec<(MemberId, i64)>> {
 /// # Errors
 /// The name is in use.
 pub fn insert(tx: &mut Tx<'_>, new: &New<'_>) -> Result<()> {
-    if new.kind.needs_hypervisor() {
-        super::new_keys::require_machines(tx)?;
-    }
-
     let insert = "INSERT INTO instances (id, project_id, name, node_id, type, architecture, ephemeral, description,
             creation_date, state)
         VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, 0) ON CONFLICT (project_id, name) DO NOTHING";

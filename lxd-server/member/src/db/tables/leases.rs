@@ -4,11 +4,6 @@ use crate::db::Tx;
 use crate::error::{ErrorContext, Result};
 use jiff::Timestamp;
 
-/// Returns whether leases can have other lengths, which they cannot while a member runs a release without them.
-pub fn have_lengths(tx: &mut Tx<'_>) -> Result<bool> {
-    super::has_table(tx, "leases")
-}
-
 /// Returns the end of the latest suspension, which may have passed.
 pub fn suspension(tx: &mut Tx<'_>) -> Result<Option<Timestamp>> {
     let query = sqlx::query_scalar("SELECT until FROM failover_suspension");

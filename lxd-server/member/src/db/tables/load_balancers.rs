@@ -41,7 +41,7 @@ pub fn by_address(tx: &mut Tx<'_>, address: &str) -> Result<Option<StoredBalance
 /// Inserts a load balancer, or replaces the one with the same id.
 pub fn save(tx: &mut Tx<'_>, stored: &StoredBalancer) -> Result<()> {
     let StoredBalancer { id, network, balancer } = stored;
-    super::new_keys::require_support(tx, &balancer.config)?;
+    super::preceding::check_keys(tx, &balancer.config)?;
 
     let insert = "INSERT INTO networks_load_balancers
             (id, network_id, listen_address, description, config, backends, ports)

@@ -21,7 +21,7 @@ const EVENT_HUB: i64 = 2;
 pub(in crate::db) const WITNESS: i64 = 3;
 /// The value of `nodes_roles.role` for the gateways of OVN networks.
 const GATEWAY: i64 = 4;
-/// The value of `nodes_roles.role` for members that are shut down. Earlier releases ignore it.
+/// The value of `nodes_roles.role` for members that are shut down.
 const SHUT_DOWN: i64 = 5;
 
 /// The state of a membership.

@@ -60,7 +60,7 @@ pub fn by_name(tx: &mut Tx<'_>, name: &str) -> Result<Option<Target>> {
 
 /// Stores a new or changed target.
 pub fn store(tx: &mut Tx<'_>, target: &Target) -> Result<()> {
-    super::new_keys::require_support(tx, &target.config)?;
+    super::preceding::check_keys(tx, &target.config)?;
 
     let insert = "INSERT INTO notification_targets (id, name, type, description, config, secrets, error, delivered)
         VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, 0)

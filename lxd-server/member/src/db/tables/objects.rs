@@ -278,7 +278,7 @@ impl Tables {
 
     /// Replaces the shared keys (node 0) or those of one member. Keys with empty values are left out.
     pub fn set_config(&self, tx: &mut Tx<'_>, id: i64, node: MemberId, config: &Map) -> Result<()> {
-        super::new_keys::require_support(tx, config)?;
+        super::preceding::check_keys(tx, config)?;
 
         let name = self.name;
         let key = self.key;

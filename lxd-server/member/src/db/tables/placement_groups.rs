@@ -1,13 +1,12 @@
 //! Placement groups (`placement_groups`), and the instances and profiles that name them.
 
 use super::instances::State;
-use super::{json, new_keys};
+use super::json;
 use crate::db::Tx;
 use crate::error::{ErrorContext, Result};
 use base::id::{InstanceId, MemberId, ProjectId};
 use jiff::Timestamp;
 use replicated_sqlite::SqliteRow;
-use shared_api::config::placement::is_together;
 use shared_api::placement::PlacementGroup;
 use sqlx::Row;
 
@@ -76,11 +75,6 @@ pub fn profiles(tx: &mut Tx<'_>, group: &PlacementGroup) -> Result<Vec<String>> 
 
 /// Stores a new group, or replaces the name and the content of the group with this id.
 pub fn store(tx: &mut Tx<'_>, id: i64, project: ProjectId, group: &PlacementGroup) -> Result<()> {
-    // Earlier releases would fail the instances over one by one.
-    if is_together(&group.config) {
-        new_keys::require_fifth_release(tx)?;
-    }
-
     let insert = "INSERT INTO placement_groups (id, project_id, name, description, config)
         VALUES (?1, ?2, ?3, ?4, ?5) ON CONFLICT (id) DO UPDATE SET name = ?3, description = ?4, config = ?5";
     let insert = sqlx::query(insert)

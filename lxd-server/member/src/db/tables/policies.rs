@@ -33,7 +33,7 @@ pub fn are_used(tx: &mut Tx<'_>, node: MemberId) -> Result<bool> {
 
 /// Stores a new policy with this id, or replaces the content of the policy with its name.
 pub fn store(tx: &mut Tx<'_>, id: i64, policy: &Policy) -> Result<()> {
-    super::new_keys::require_support(tx, &policy.config)?;
+    super::preceding::check_keys(tx, &policy.config)?;
 
     let insert =
         "INSERT INTO protection_policies (id, name, description, config) VALUES (?1, ?2, ?3, ?4)

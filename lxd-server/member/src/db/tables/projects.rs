@@ -95,7 +95,7 @@ pub fn delete(tx: &mut Tx<'_>, id: ProjectId) -> Result<()> {
 }
 
 fn insert_config(tx: &mut Tx<'_>, id: ProjectId, config: &Map) -> Result<()> {
-    super::new_keys::require_project(tx, config)?;
+    super::preceding::check_keys(tx, config)?;
     let rows: Vec<_> =
         config.iter().map(|(key, value)| (id.get(), key.as_str(), value.as_str())).collect();
     insert_keys(tx, "projects_config (project_id, key, value)", &rows)

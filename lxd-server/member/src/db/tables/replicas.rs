@@ -37,7 +37,7 @@ pub struct Contents {
     pub point: PointId,
     /// The root volume comes first.
     pub volumes: Vec<Replicated>,
-    /// The devices with which custom volumes were attached. Earlier releases do not record them.
+    /// The devices with which custom volumes were attached. Points of earlier releases lack them.
     #[serde(default)]
     pub disks: Devices,
     /// The first segment with the writes of a machine since the point. They are part of the contents.
@@ -46,7 +46,7 @@ pub struct Contents {
     /// Whether the contents have every write that the guest has seen acknowledged.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_in_sync: bool,
-    /// The keys that describe the image of the root volume. Earlier releases do not record them.
+    /// The keys that describe the image of the root volume. Points of earlier releases lack them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image: Option<Map>,
     /// Whether a rebuild or a restore has replaced one of the volumes since the point.

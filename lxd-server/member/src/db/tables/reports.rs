@@ -17,11 +17,6 @@ pub struct Report {
     pub version: i64,
 }
 
-/// Returns whether reports can be stored, which they cannot while a member runs a release without them.
-pub fn are_supported(tx: &mut Tx<'_>) -> Result<bool> {
-    super::has_table(tx, "instances_reports")
-}
-
 /// Returns the report on an instance.
 pub fn get(tx: &mut Tx<'_>, id: InstanceId) -> Result<Option<Report>> {
     let query = "SELECT guarded, running, version FROM instances_reports WHERE instance_id = ?";

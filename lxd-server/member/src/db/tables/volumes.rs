@@ -14,8 +14,7 @@ use shared_api::instances::InstanceKind;
 use shared_api::volumes::{BLOCK, FILESYSTEM, ISO};
 use sqlx::{AssertSqlSafe, Row};
 
-/// The key that marks block and ISO volumes in `storage_volumes_config`. Clients neither see nor set it. With a column instead, no
-/// volume could be read until all members have been upgraded.
+/// The key that marks block and ISO volumes in `storage_volumes_config`. Clients neither see nor set it.
 pub(in crate::db) const CONTENT_TYPE: &str = "volatile.content_type";
 
 /// The type of a volume.
@@ -160,10 +159,6 @@ pub fn by_id(tx: &mut Tx<'_>, id: VolumeId) -> Result<Option<Volume>> {
 /// # Errors
 /// The name is in use on this member.
 pub fn insert(tx: &mut Tx<'_>, new: &Volume) -> Result<()> {
-    if new.is_iso {
-        super::new_keys::require_machines(tx)?;
-    }
-
     let insert = "INSERT INTO storage_volumes
             (id, storage_pool_id, node_id, project_id, type, name, description, state)
         SELECT ?, storage_pools.id, ?, projects.id, 2, ?, ?, ?
@@ -263,7 +258,7 @@ fn exists() -> Error {
 }
 
 fn insert_config(tx: &mut Tx<'_>, id: VolumeId, config: &Map) -> Result<()> {
-    super::new_keys::require_support(tx, config)?;
+    super::preceding::check_keys(tx, config)?;
     let keys = config.iter().map(|(key, value)| (id.get(), key.as_str(), value.as_str()));
     let keys = Vec::from_iter(keys);
     insert_keys(tx, "storage_volumes_config (storage_volume_id, key, value)", &keys)

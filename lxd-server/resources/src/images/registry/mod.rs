@@ -18,7 +18,6 @@ use host::image::download::{Client, Progress as Download};
 use jiff::{SignedDuration, Timestamp};
 use lxd_member::context::Context;
 use lxd_member::db::tables::images::Image;
-use lxd_member::db::tables::new_keys;
 use lxd_member::error::{Error, Result};
 use lxd_member::operations::{Notes, Progress};
 use oci::{Digest, Reference, Repository, Version};
@@ -56,8 +55,6 @@ impl<'a> Wanted<'a> {
             .map_err(|error| error.prefix("Registries only have images of containers"))?;
 
         member::reject_witness(ctx).await?;
-        // An earlier release would start the image like a system container.
-        ctx.db.read_local(new_keys::require_fifth_release).await?;
         Ok(Self { project, server, reference, architectures, progress })
     }
 

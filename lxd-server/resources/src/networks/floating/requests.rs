@@ -1,7 +1,6 @@
 //! The steps that a floating address adds to the creation or change of a forward or load balancer.
 
 use super::{Floating, choice};
-use crate::model::schema;
 use crate::networks::listeners;
 use crate::networks::ovn::is_logical;
 use lxd_member::context::Context;
@@ -48,7 +47,6 @@ pub(in crate::networks) async fn admit(
     if former.is_some_and(|former| former.settings == new.settings) {
         return Ok(None);
     }
-    schema::require_done(&ctx.db)?;
 
     match ctx.db.read_local(|tx| floating_addresses::get(tx, new.address)).await? {
         // A probe would find the member that has the address.

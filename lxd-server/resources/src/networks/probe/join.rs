@@ -45,7 +45,6 @@ pub async fn join_problems(
     let findings = match measure(&mut join, subject).await {
         Ok(measurement) => findings::of(&measurement),
         Err(error) => {
-            // Members of earlier releases reject the request.
             tracing::warn!("Joining without a check of the tunnels: {}", error.chain());
             Vec::new()
         }

@@ -111,10 +111,7 @@ async fn ask(ctx: &Context, member: &OtherMember, request: &Request) -> Option<A
         () = lookup::lost(ctx, member.id) => return None,
     };
 
-    Some(answer.unwrap_or_else(|error| match error.kind {
-        Kind::NotFound => Answer::Failed("earlier release".to_owned()),
-        _ => Answer::Failed(error.chain()),
-    }))
+    Some(answer.unwrap_or_else(|error| Answer::Failed(error.chain())))
 }
 
 async fn listen(ctx: &Context, request: &Request) -> Result<Host> {

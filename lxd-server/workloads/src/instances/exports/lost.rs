@@ -73,7 +73,6 @@ pub async fn ask(ctx: &Context, project: &str, name: &str) -> Result<bool> {
 
     let others = lookup::answering(ctx).await?;
     let Some(owner) = others.iter().find(|member| member.id == row.node) else { return Ok(false) };
-    // Members of earlier releases do not know the request.
     Ok(owner.remote.compute(paths::INTERNAL_BACKUP_LOSS, &row.id).await.unwrap_or(false))
 }
 

@@ -12,8 +12,8 @@ use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
 use lxd_member::access::Caller;
 use lxd_member::context::Context;
+use lxd_member::db::tables::instances;
 use lxd_member::db::tables::snapshots::TakenBy;
-use lxd_member::db::tables::{instances, new_keys};
 use lxd_member::error::{Error, Result};
 use lxd_member::tasks::Task;
 use lxd_resources::model::expand::{self, Expanded};
@@ -84,10 +84,6 @@ pub(in crate::instances) async fn take_at_startup(ctx: &Context, found: &Expande
 async fn take_scheduled(ctx: &Context, found: &Expanded, volumes: Selection) {
     let project = &found.row.project;
     let name = &found.row.name;
-
-    // Until the upgrade from 0.4 has ended, a snapshot of the root disk is better than none.
-    let has_parts = ctx.db.read_local(new_keys::all_have_fifth_release).await.unwrap_or(true);
-    let volumes = if has_parts { volumes } else { Selection::None };
 
     let order = Order {
         who: &Caller::Daemon,

@@ -1,0 +1,62 @@
+//! The preceding release, 0.5, which is the only one that serves beside this one.
+//!
+//! All code that only exists for its members depends on [`is_gone`]. The next release deletes that code, and replaces the
+//! constants below.
+
+use super::members;
+use crate::db::{Tx, upgrade_unfinished};
+use crate::error::{ErrorContext, Result};
+use shared_api::config::Map;
+use shared_api::extensions;
+
+/// Its name in messages.
+pub const VERSION: &str = "0.5";
+
+/// The number of its schema steps.
+pub const SCHEMA: u64 = 32;
+
+/// The API extensions whose fields its members ignore. Their exports would lack volumes without a warning, and their dry
+/// runs would restore.
+pub const IGNORED_EXTENSIONS: &[&str] = &[extensions::EXPORT_VOLUMES, extensions::RESTORE_DRY_RUN];
+
+/// The number of its API extensions.
+const EXTENSIONS: usize = 349;
+
+/// The beginnings of the keys and the options of devices that it does not know.
+const UNKNOWN_KEYS: &[&str] = &[
+    "backups.expected",
+    "oci.init",
+    "oci.stdin_open",
+    "oci.tty",
+    "publish",
+    "volatile.hardware.cpu.",
+    "volatile.hardware.nics",
+    "volatile.isolated_ids",
+];
+
+/// Returns whether all members have been upgraded.
+pub fn is_gone(tx: &mut Tx<'_>) -> Result<bool> {
+    let recorded = members::extensions(tx)?;
+    Ok(recorded.len() <= 1 || recorded.values().all(|count| *count > EXTENSIONS))
+}
+
+/// Returns an error until all members have been upgraded.
+pub fn require_gone(tx: &mut Tx<'_>) -> Result<()> {
+    if is_gone(tx)? { Ok(()) } else { Err(upgrade_unfinished()) }
+}
+
+/// Records that no member has an even earlier release, so that a restored database does not wait for their upgrade.
+pub fn assume_reached(tx: &mut Tx<'_>) -> Result<()> {
+    let update = sqlx::query("UPDATE nodes SET schema = max(schema, ?)").bind(SCHEMA.cast_signed());
+    tx.execute(update).context("record the members' schema versions").map(drop)
+}
+
+/// Returns an error if a configuration or a device has keys that not all members know yet. The others would ignore them,
+/// or reject every later change.
+pub(super) fn check_keys(tx: &mut Tx<'_>, config: &Map) -> Result<()> {
+    let is_unknown = |key: &str| UNKNOWN_KEYS.iter().any(|start| key.starts_with(start));
+    match config.iter().any(|(key, value)| is_unknown(key) && !value.is_empty()) {
+        true => require_gone(tx),
+        false => Ok(()),
+    }
+}
