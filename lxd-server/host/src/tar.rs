@@ -5,12 +5,13 @@
 
 mod acls;
 mod compression;
+mod entry;
 mod header;
 mod reader;
 mod room;
 
 pub(super) use compression::Decompressor;
-pub use header::records;
+pub use entry::{Blocks, Entry};
 pub(super) use header::{comment, parse_comment};
 pub(super) use reader::Reader;
 pub use reader::Source;

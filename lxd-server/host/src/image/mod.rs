@@ -14,7 +14,7 @@ pub mod simplestreams;
 mod structure;
 mod unpack;
 
-pub use super::tar::{Room, records as pax_records};
+pub use super::tar::{Blocks, Entry as TarEntry, Room};
 pub use assembly::Assembly;
 pub use disk::Disk;
 pub(crate) use layout::{DEVICE_LAYOUT, check_data_in_root};

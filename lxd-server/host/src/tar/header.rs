@@ -36,7 +36,7 @@ impl Header {
 }
 
 /// Returns the keywords and values of pax records, each of which is `LENGTH KEYWORD=VALUE` and a line break.
-pub fn records(mut data: &[u8]) -> Option<Vec<(&[u8], &[u8])>> {
+pub(super) fn records(mut data: &[u8]) -> Option<Vec<(&[u8], &[u8])>> {
     let mut records = Vec::new();
     while data.first().is_some_and(|byte| *byte != 0) {
         let space = data.iter().position(|byte| *byte == b' ')?;

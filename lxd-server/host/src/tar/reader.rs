@@ -16,8 +16,9 @@ use tokio::process::ChildStdin;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::compression::{Decompressor, decompressor};
-use super::header::{self, BLOCK, Header};
-use super::{CHUNK_BYTES, Room, acls, explain};
+use super::entry::{Blocks, Entry, padded};
+use super::header::BLOCK;
+use super::{CHUNK_BYTES, Room};
 use crate::export::Rest;
 use crate::image::Error;
 use crate::programs::{self, Program, Running};
@@ -51,18 +52,15 @@ pub(crate) struct Reader {
     next: Option<Entry>,
 }
 
-struct Entry {
-    /// All blocks before the data.
-    headers: Vec<u8>,
-    name: Vec<u8>,
-    /// The bytes of the data, without holes and padding.
-    size: u64,
-    is_sparse: bool,
-}
-
 impl<P: AsRef<Path> + ?Sized> From<&P> for Source {
     fn from(path: &P) -> Self {
         Self::File(path.as_ref().to_owned())
+    }
+}
+
+impl Blocks for Reader {
+    async fn read_to(&mut self, bytes: u64, to: &mut Vec<u8>) -> Result<(), Error> {
+        self.copy(bytes, to).await
     }
 }
 
@@ -127,7 +125,7 @@ impl Reader {
         let Some(entry) = &mut self.next else { return Ok(None) };
         let length = usize::try_from(entry.size).map_or(CHUNK_BYTES, |size| size.min(CHUNK_BYTES));
         if length == 0 {
-            self.next = self.read_entry().await?;
+            self.next = Entry::read(self).await?;
             return Ok(None);
         }
         entry.size -= length as u64;
@@ -197,7 +195,7 @@ impl Reader {
     }
 
     async fn begin(mut self) -> Result<Self, Error> {
-        self.next = self.read_entry().await?;
+        self.next = Entry::read(&mut self).await?;
         Ok(self)
     }
 
@@ -225,65 +223,8 @@ impl Reader {
         Room::take(rooms, 1, size.saturating_add(attributes))?;
         to.write_all(&headers).await.map_err(|error| self.failed(error))?;
         self.copy(padded(size)?, to).await?;
-        self.next = self.read_entry().await?;
+        self.next = Entry::read(self).await?;
         Ok(())
-    }
-
-    async fn read_entry(&mut self) -> Result<Option<Entry>, Error> {
-        let mut headers = Vec::new();
-        let mut size = None;
-        // The names of a sparse file, of pax and of GNU tar, in the order of their precedence.
-        let mut names: [Option<Vec<u8>>; 3] = Default::default();
-        let header = loop {
-            let start = headers.len();
-            let block = self.append(BLOCK as u64, &mut headers).await?;
-            if block == [0; BLOCK] {
-                return Ok(None);
-            }
-            let header = Header::parse(block).ok_or_else(|| explain(block, Error::Damaged))?;
-            if !b"xXgLK".contains(&header.kind) {
-                break header;
-            }
-            let data = self.append(padded(header.size)?, &mut headers).await?;
-            if header.kind == b'L' {
-                names[2] = Some(header::text(data).to_vec());
-            } else if b"xX".contains(&header.kind) {
-                let records = header::records(data).ok_or(Error::Damaged)?;
-                for &(keyword, value) in &records {
-                    match keyword {
-                        b"GNU.sparse.name" => names[0] = Some(value.to_vec()),
-                        b"path" => names[1] = Some(value.to_vec()),
-                        b"size" => size = Some(header::decimal(value).ok_or(Error::Damaged)?),
-                        _ => {}
-                    }
-                }
-                if let Some(data) = acls::with_ids(&records) {
-                    let blocks = header::with_data(&headers[start..], &data);
-                    headers.truncate(start);
-                    headers.extend(blocks);
-                }
-            }
-        };
-        // In GNU's format, each block with the map of a sparse file says whether another one follows.
-        let mut has_more = header.kind == b'S' && headers[headers.len() - BLOCK + 482] != 0;
-        while has_more {
-            has_more = self.append(BLOCK as u64, &mut headers).await?[504] != 0;
-        }
-        // Links, devices and directories have no data, whatever their size says.
-        let size = if b"123456".contains(&header.kind) { 0 } else { size.unwrap_or(header.size) };
-        let is_sparse = header.kind == b'S' || names[0].is_some();
-        let name = names.into_iter().flatten().next().unwrap_or(header.name);
-        Ok(Some(Entry { headers, name, size, is_sparse }))
-    }
-
-    /// Adds bytes to the headers of an entry, and returns them.
-    async fn append<'a>(&mut self, bytes: u64, to: &'a mut Vec<u8>) -> Result<&'a [u8], Error> {
-        let start = to.len();
-        let room =
-            Room::new("the limit for the attributes of a file", limits::ENTRY_HEADER_BYTES_MAX);
-        Room::take(&mut [room], 0, bytes.saturating_add(start as u64))?;
-        self.copy(bytes, to).await?;
-        Ok(&to[start..])
     }
 
     async fn copy(
@@ -320,8 +261,4 @@ impl Reader {
         let action = if error.kind() == ErrorKind::BrokenPipe { "unpack" } else { "read" };
         Error::file(action, &self.path)(error)
     }
-}
-
-fn padded(size: u64) -> Result<u64, Error> {
-    size.checked_next_multiple_of(BLOCK as u64).ok_or(Error::Damaged)
 }

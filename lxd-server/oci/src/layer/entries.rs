@@ -1,7 +1,4 @@
-//! Reads the entries of a layer's tarball.
-//!
-//! The archives of the crate `tar` read extended headers of any size, and lose pax records with a line break, such as
-//! some sets of capabilities. Only its parser of single headers is used.
+//! Reads the entries of a layer's tarball, with the attributes that their files get.
 
 use std::ffi::OsStr;
 use std::io::{self, BufRead, Read};
@@ -9,12 +6,12 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::PathBuf;
 use std::str::FromStr;
 
-use host::image::pax_records;
+use futures::FutureExt;
+use host::image::{self, Blocks, TarEntry};
 use rustix::fs::Timespec;
 use tar::{EntryType, Header};
 
 use crate::error::excerpt;
-use base::limits;
 
 const BLOCK: u64 = 512;
 /// The beginning of the keywords of extended attributes.
@@ -50,12 +47,6 @@ pub(super) struct Attribute {
     pub(super) value: Vec<u8>,
 }
 
-/// A header that precedes an entry, with its data.
-struct Extension {
-    kind: EntryType,
-    data: Vec<u8>,
-}
-
 impl<R: BufRead> Entries<R> {
     pub(super) fn new(input: R) -> Self {
         Self { input, rest: 0, padding: 0 }
@@ -63,56 +54,29 @@ impl<R: BufRead> Entries<R> {
 
     /// Skips the rest of the present entry, and returns the next one.
     pub(super) fn next_entry(&mut self) -> io::Result<Option<Entry>> {
-        let mut extensions = Vec::new();
-        let mut header_bytes = 0u64;
-        loop {
-            let Some(header) = self.next_header()? else {
-                return if extensions.is_empty() { Ok(None) } else { Err(damaged()) };
-            };
-
-            let kind = header.entry_type();
-            if !b"xgLK".contains(&kind.as_byte()) {
-                let entry = Entry::new(&header, &extensions, header_bytes)?;
-                self.begin(entry.size);
-                return Ok(Some(entry));
-            }
-
-            let size = header.entry_size().map_err(|_| damaged())?;
-            header_bytes = header_bytes.saturating_add(size).saturating_add(BLOCK);
-            if header_bytes > limits::ENTRY_HEADER_BYTES_MAX {
-                return Err(io::Error::other("the attributes of a file are too large"));
-            }
-
-            let mut data = Vec::new();
-            self.begin(size);
-            self.read_to_end(&mut data)?;
-            extensions
-                .extend((kind != EntryType::XGlobalHeader).then_some(Extension { kind, data }));
-        }
-    }
-
-    fn begin(&mut self, size: u64) {
-        self.rest = size;
-        self.padding = (BLOCK - size % BLOCK) % BLOCK;
-    }
-
-    /// Returns `None` at the end. Some tools omit the last padding and the empty blocks after it.
-    fn next_header(&mut self) -> io::Result<Option<Header>> {
         io::copy(self, &mut io::sink())?;
+
+        // Some tools omit the last padding and the empty blocks after it.
         io::copy(&mut (&mut self.input).take(self.padding), &mut io::sink())?;
         if self.input.fill_buf()?.is_empty() {
             return Ok(None);
         }
 
-        let mut header = Header::new_old();
-        self.input.read_exact(header.as_mut_bytes()).map_err(|_| damaged())?;
-        if header.as_bytes().iter().all(|byte| *byte == 0) {
-            return Ok(None);
-        }
+        let read =
+            TarEntry::read(self).now_or_never().expect("the input blocks instead of waiting");
+        let Some(entry) = read.map_err(io::Error::other)? else { return Ok(None) };
+        self.rest = entry.size;
+        self.padding = (BLOCK - entry.size % BLOCK) % BLOCK;
+        Entry::new(&entry).map(Some)
+    }
+}
 
-        let declared = header.cksum().map_err(|_| damaged())?;
-        header.set_cksum();
-        if header.cksum()? == declared { Ok(Some(header)) } else { Err(damaged()) }
+impl<R: Read> Blocks for Entries<R> {
+    async fn read_to(&mut self, bytes: u64, to: &mut Vec<u8>) -> Result<(), image::Error> {
+        match (&mut self.input).take(bytes).read_to_end(to) {
+            Ok(length) if length as u64 == bytes => Ok(()),
+            _ => Err(image::Error::Damaged),
+        }
     }
 }
 
@@ -134,42 +98,33 @@ impl Entry {
         io::Error::other(format!("{:?}: {error}", excerpt(&self.path.to_string_lossy())))
     }
 
-    fn new(header: &Header, extensions: &[Extension], header_bytes: u64) -> io::Result<Self> {
+    fn new(stored: &TarEntry) -> io::Result<Self> {
+        let header = Header::from_byte_slice(stored.header());
+        let short_target = header.link_name_bytes().unwrap_or_default();
+
         // Some tools leave fields empty, or move their values to pax records.
         let id = |field: io::Result<u64>| u32::try_from(field.unwrap_or(0)).map_err(|_| damaged());
         let seconds = header.mtime().unwrap_or(0).try_into().unwrap_or(0);
         let mut entry = Self {
             kind: header.entry_type(),
-            path: path(&header.path_bytes()),
-            target: path(&header.link_name_bytes().unwrap_or_default()),
+            path: path(&stored.name),
+            target: path(stored.long_target.as_deref().unwrap_or(&short_target)),
             mode: header.mode().unwrap_or(0) & 0o7777,
             uid: id(header.uid())?,
             gid: id(header.gid())?,
             modified: Timespec { tv_sec: seconds, tv_nsec: 0 },
-            size: header.entry_size().unwrap_or(0),
+            size: stored.size,
             attributes: Vec::new(),
-            header_bytes,
+            header_bytes: stored.headers.len() as u64 - BLOCK,
         };
 
-        for Extension { kind, data } in extensions {
-            match kind {
-                EntryType::GNULongName => entry.path = path(data),
-                EntryType::GNULongLink => entry.target = path(data),
-                _ => {
-                    for (keyword, value) in pax_records(data).ok_or_else(damaged)? {
-                        entry.set(keyword, value).ok_or_else(damaged)?;
-                    }
-                }
-            }
+        for (keyword, value) in &stored.records {
+            entry.set(keyword, value).ok_or_else(damaged)?;
         }
 
         // The oldest format marks directories with a slash.
         if entry.kind.is_file() && entry.path.as_os_str().as_bytes().ends_with(b"/") {
             entry.kind = EntryType::Directory;
-        }
-        // Links, devices and directories have no data, whatever their size says.
-        if b"123456".contains(&entry.kind.as_byte()) {
-            entry.size = 0;
         }
         Ok(entry)
     }
@@ -177,9 +132,7 @@ impl Entry {
     /// Applies a pax record. Returns `None` if its value is invalid.
     fn set(&mut self, keyword: &[u8], value: &[u8]) -> Option<()> {
         match keyword {
-            b"path" => self.path = path(value),
             b"linkpath" => self.target = path(value),
-            b"size" => self.size = number(value)?,
             b"uid" => self.uid = number(value)?,
             b"gid" => self.gid = number(value)?,
             b"mtime" => self.modified = time(str::from_utf8(value).ok()?)?,
@@ -268,6 +221,11 @@ mod tests {
         header.set_entry_type(EntryType::XHeader);
         header.set_size(1 << 32);
         header.set_cksum();
-        assert!(count(header.as_bytes()).unwrap_err().to_string().contains("too large"));
+        assert!(
+            count(header.as_bytes())
+                .unwrap_err()
+                .to_string()
+                .contains("the limit for the attributes")
+        );
     }
 }
