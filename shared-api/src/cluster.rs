@@ -25,6 +25,17 @@ pub const PARTLY_EVACUATED: &str = "Partly evacuated";
 /// The role of members that vote, but have no storage pools, networks, images and instances. LXD does not have it.
 pub const WITNESS: &str = "witness";
 
+/// The output of `lxc cluster selftest --format json`.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(untagged)]
+pub enum SelftestOutput {
+    /// The test could not begin.
+    Failure {
+        error: String,
+    },
+    Report(serde_json::Value),
+}
+
 /// The options of `lxc cluster selftest`, for a run on a member. Empty fields have the defaults of the command.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]

@@ -7,7 +7,7 @@ use std::process::Stdio;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;
-use shared_api::cluster::SelftestPost;
+use shared_api::cluster::{SelftestOutput, SelftestPost};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader};
 
 use crate::programs::{self, Program};
@@ -53,10 +53,13 @@ pub async fn run(
     read?;
 
     let status = child.wait().await?;
-    serde_json::from_slice(&report).map_err(|_| match last_line.strip_prefix("Error: ") {
-        Some(cause) => io::Error::other(cause),
-        None => io::Error::other(format!("lxc has ended without a report ({status}): {last_line}")),
-    })
+    match serde_json::from_slice(&report) {
+        Ok(SelftestOutput::Report(report)) => Ok(report),
+        Ok(SelftestOutput::Failure { error }) => Err(io::Error::other(error)),
+        Err(_) => {
+            Err(io::Error::other(format!("lxc has ended without a report ({status}): {last_line}")))
+        }
+    }
 }
 
 fn program(directory: &Path, options: &SelftestPost) -> io::Result<Program> {

@@ -19,6 +19,7 @@ use std::net::IpAddr;
 use anyhow::ensure;
 use clap::builder::NonEmptyStringValueParser;
 use futures::FutureExt;
+use shared_api::cluster::SelftestOutput;
 use shared_api::config::Map;
 use shared_api::extensions;
 use shared_api::projects::DEFAULT;
@@ -27,9 +28,9 @@ use tokio::sync::Mutex;
 use tokio_util::sync::CancellationToken;
 
 use crate::client::Client;
-use crate::clock;
 use crate::context::Context;
-use crate::error::{Exit, Interrupted};
+use crate::error::{Exit, Interrupted, with_causes};
+use crate::{clock, json};
 use checks::Run;
 use journal::Journal;
 use plan::Plan;
@@ -69,18 +70,14 @@ pub(crate) struct Arguments {
 }
 
 pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<()> {
-    ensure!(ctx.project.is_none(), "The self-test creates its own project; leave out --project");
-
-    let server = connect(ctx, &arguments, DEFAULT)?;
-    server.require(extensions::PROTECTION, "the self-test").await?;
-    let plan = Plan::new(ctx, &server, &arguments).boxed_local().await?;
-    let client = connect(ctx, &arguments, &project::new_name())?;
-
-    let stop = CancellationToken::new();
-    let report = tokio::select! {
-        biased;
-        ended = handle_signals(ctx, &stop) => return ended,
-        report = test(ctx, &client, &plan, &stop).boxed_local() => report?,
+    let report = match report(ctx, &arguments).boxed_local().await {
+        Err(error) if matches!(arguments.format, Format::Json) && !error.is::<Interrupted>() => {
+            let failure = SelftestOutput::Failure { error: with_causes(&error, &ctx.ui) };
+            // The error follows on stderr in any case.
+            let _ = ctx.ui.data(json::line(&failure)?);
+            return Err(error);
+        }
+        report => report?,
     };
 
     // A closed pipe counts as a success, so its error must not replace the verdict.
@@ -90,6 +87,22 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
         Verdict::Failed => Err(Exit(1).into()),
         Verdict::Incomplete => Err(Exit(2).into()),
         Verdict::Interrupted => Err(Interrupted.into()),
+    }
+}
+
+async fn report(ctx: &Context, arguments: &Arguments) -> anyhow::Result<Report> {
+    ensure!(ctx.project.is_none(), "The self-test creates its own project; leave out --project");
+
+    let server = connect(ctx, arguments, DEFAULT)?;
+    server.require(extensions::PROTECTION, "the self-test").await?;
+    let plan = Plan::new(ctx, &server, arguments).boxed_local().await?;
+    let client = connect(ctx, arguments, &project::new_name())?;
+
+    let stop = CancellationToken::new();
+    tokio::select! {
+        biased;
+        ended = handle_signals(ctx, &stop) => ended,
+        report = test(ctx, &client, &plan, &stop).boxed_local() => report,
     }
 }
 
@@ -139,7 +152,7 @@ async fn test(
 }
 
 /// Requests a stop after the first Ctrl-C or SIGTERM, and fails after the second.
-async fn handle_signals(ctx: &Context, stop: &CancellationToken) -> anyhow::Result<()> {
+async fn handle_signals(ctx: &Context, stop: &CancellationToken) -> anyhow::Result<Report> {
     let mut interrupts = signal(SignalKind::interrupt())?;
     let mut terminations = signal(SignalKind::terminate())?;
     let mut next = async || {
