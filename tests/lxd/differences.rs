@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
-const PAGE: &str = "man/guide/missing-features.md";
+const PAGE: &str = "man/guide/differences-from-lxd.md";
 
 /// A name of LXD's interface.
 pub(crate) struct Item {

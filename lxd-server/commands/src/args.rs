@@ -51,13 +51,13 @@ pub enum Command {
     /// Copy the configuration, instances and storage volumes of a stopped LXD 5.0 to this server
     ///
     /// This daemon must run. All conflicts and unsupported settings are reported before anything is created. The data of
-    /// LXD is not changed. After an interruption, repeat the command. See lxd-replacing-lxd(7).
+    /// LXD is not changed. After an interruption, repeat the command. See lxd-moving-in(7).
     ImportLxd(ImportLxd),
     /// Recover missing instances and volumes from existing and unknown storage pools
     ///
     /// The daemon must run. The command asks for the storage pools that the database has lost, scans all pools of this
     /// server, and offers to add the instances, volumes and snapshots that it finds to the database. Their files are not
-    /// changed. See lxd-recovering-instances(7).
+    /// changed. See lxd-recovery(7).
     Recover,
     /// Print the version
     Version,

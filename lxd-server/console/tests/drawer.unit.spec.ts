@@ -74,7 +74,7 @@ test("a stored target is recognised as its service", () => {
 
 test("the templates of chats are those of the manual", () => {
   const compact = (text: string): string => text.replace(/\s/g, "");
-  const manual = compact(readFileSync("../../man/guide/webhooks.md", "utf8"));
+  const manual = compact(readFileSync("../../man/guide/notifications.md", "utf8"));
   const templates = SERVICES.flatMap(({ preset }) => preset?.template ?? []);
   for (const template of [...templates, telegramTemplate(" -1001234567890 ")]) {
     expect(manual).toContain(compact(template));

@@ -59,11 +59,11 @@ fn sections() -> Vec<Section> {
     ));
     sections.extend(storage_and_networks());
     sections.extend([
-        Section::new("Placement groups", "Set them with `lxc placement-group set NAME KEY=VALUE`. See [Placement groups](placement.md).", placement::KEYS),
+        Section::new("Placement groups", "Set them with `lxc placement-group set NAME KEY=VALUE`. See [Placement groups](placement.md#keep-instances-apart).", placement::KEYS),
         Section::new("Projects", "Set them with `lxc project set NAME KEY=VALUE`.", project::KEYS),
         Section::new(
             "Restrictions of projects",
-            "They limit the instances, profiles and volumes of a project for restricted clients, and with `restricted=true` for everybody. See [Security](tenants-reference.md#restricted-clients).",
+            "They limit the instances, profiles and volumes of a project for restricted clients, and with `restricted=true` for everybody. See [Projects](projects.md#the-boundary-of-a-restricted-project).",
             restrictions::KEYS,
         ),
         Section::new(

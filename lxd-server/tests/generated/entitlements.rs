@@ -11,7 +11,7 @@ const PAGE: &str = "entitlements.md";
 
 const INTRODUCTION: &str = "# Entitlements
 
-A [permission](access.md#permissions) grants one of these entitlements on an entity. Each heading is an entity type. \
+A [permission](access.md#how-permissions-work) grants one of these entitlements on an entity. Each heading is an entity type. \
 An entitlement to change or use an entity includes viewing it.
 ";
 

@@ -12,7 +12,7 @@ use serde_json::json;
 use tests::{
     cluster::{self, Cluster},
     daemon::{Daemon, LIMIT},
-    flavour::Flavour,
+    flavour::{Flavour, workspace},
     image, image_server,
     mail_server::Mailbox,
     rack::{Rack, SWITCH_ADDRESS},
@@ -32,27 +32,29 @@ fn readme() -> Result<()> {
     let script = format!("#!/bin/sh\nexec {program} --folder ~/demo \"${{@:-up}}\"\n");
     fs::write(folder.join("demo"), script)?;
     fs::set_permissions(folder.join("demo"), fs::Permissions::from_mode(0o755))?;
-    run(rack, "README.md")
+    run(rack, Page::read("README.md")?)
 }
 
 #[test]
 fn getting_started() -> Result<()> {
     let rack = rack("getting-started", 1)?;
     let _daemon = Daemon::start_ready(&rack.hosts[0])?;
-    run(rack, "man/guide/getting-started.md")
+    run(rack, Page::named("getting-started")?)
 }
 
 #[test]
-fn instances() -> Result<()> {
-    let rack = rack("instances", 2)?;
+fn containers() -> Result<()> {
+    let rack = rack("containers", 2)?;
     share_mnt(&rack)?;
     let _cluster = Cluster::form(&rack)?;
-    run(rack, "man/guide/instances.md")
+    run(rack, Page::named("containers")?)
 }
 
 #[test]
 fn placement() -> Result<()> {
-    run_in_cluster("placement", 3)
+    let rack = rack("placement", 3)?;
+    let _cluster = Cluster::form(&rack)?;
+    run(rack, Page::named("placement")?.before("## Copy to another cluster")?)
 }
 
 #[test]
@@ -91,7 +93,9 @@ fn applications() -> Result<()> {
 
 #[test]
 fn storage() -> Result<()> {
-    run_in_cluster("storage", 2)
+    let rack = rack("storage", 2)?;
+    let _cluster = Cluster::form(&rack)?;
+    run(rack, Page::named("storage")?.before("## Create a pool on disks")?)
 }
 
 #[test]
@@ -100,8 +104,8 @@ fn networks() -> Result<()> {
 }
 
 #[test]
-fn floating_addresses() -> Result<()> {
-    run_in_cluster("floating-addresses", 2)
+fn publishing() -> Result<()> {
+    run_in_cluster("publishing", 2)
 }
 
 #[test]
@@ -117,7 +121,7 @@ fn certificates() -> Result<()> {
     assert!(output.contains("no DNS name"), "{output}");
 
     // Debian's client must accept the cluster certificate of the page.
-    Page::named("certificates")?.run(&rack.hosts)?;
+    Page::named("certificates")?.before("## Use a reverse proxy")?.run(&rack.hosts)?;
     let token = host.lxc(&["config", "trust", "add", "--name", "debian", "--quiet"])?;
     host.stdout(&mut host.client(Flavour::Debian, &["remote", "add", "new", token.trim()])?, "")?;
     host.stdout(&mut host.client(Flavour::Debian, &["list", "new:"])?, "")?;
@@ -126,12 +130,7 @@ fn certificates() -> Result<()> {
 
 #[test]
 fn projects() -> Result<()> {
-    run_in_cluster("projects", 1)
-}
-
-#[test]
-fn access() -> Result<()> {
-    let rack = rack("access", 1)?;
+    let rack = rack("projects", 1)?;
     let _cluster = Cluster::form(&rack)?;
 
     // A restricted project uses no server in the LAN, so the server has a name that only the proxy resolves.
@@ -139,27 +138,28 @@ fn access() -> Result<()> {
     let host = &rack.hosts[0];
     host.lxc(&["config", "set", "core.proxy_https", &tests::proxy::Proxy::url()])?;
     host.lxc(&["remote", "set-url", "images", &format!("https://{}", image_server::NAME)])?;
-    run(rack, "man/guide/access.md")
+    run(rack, Page::named("projects")?)
 }
 
 #[test]
-fn colleagues() -> Result<()> {
-    run_in_cluster("colleagues", 1)
+fn access() -> Result<()> {
+    let rack = rack("access", 1)?;
+    let _cluster = Cluster::form(&rack)?;
+    Page::named("access")?.run(&rack.hosts)?;
+
+    // The settings of the providers are in a table.
+    let page = workspace().join("man/guide/access.md");
+    rack.hosts[0].sh(&format!(
+        "cd; grep -o '`oidc[a-z.]*=[^`]*`' {} >settings
+        tr -d '`' <settings | xargs --max-lines=1 lxc config set",
+        page.display()
+    ))?;
+    rack.finish()
 }
 
 #[test]
-fn single_sign_on() -> Result<()> {
-    run_in_cluster("single-sign-on", 1)
-}
-
-#[test]
-fn oidc_providers() -> Result<()> {
-    run_in_cluster("oidc-providers", 1)
-}
-
-#[test]
-fn export_and_import() -> Result<()> {
-    run_in_cluster("export-and-import", 1)
+fn snapshots() -> Result<()> {
+    run_in_cluster("snapshots", 1)
 }
 
 /// The recipes for a lost cluster run on a new host, which only has the repository and its password.
@@ -172,12 +172,12 @@ fn backups() -> Result<()> {
 
     let daemon = Daemon::start_ready(lost)?;
     cluster::bootstrap(lost)?;
-    Page::named("backups")?.run(&rack.hosts)?;
+    Page::named("backups")?.before("## Use a backup server")?.run(&rack.hosts)?;
     daemon.kill()?;
 
     fs::copy(lost.folder.join("home/password.txt"), new.folder.join("home/password.txt"))?;
     let _daemon = Daemon::start_ready(new)?;
-    Page::named("lost-cluster")?.run(&rack.hosts[1..])?;
+    Page::named("recovery")?.after("## All hosts are lost")?.run(&rack.hosts[1..])?;
     assert_eq!(new.lxc(&["list", "web2", "-c", "ns", "-f", "csv"])?, "web2,STOPPED\n");
     assert_eq!(
         new.sh("cat ~/restored/instance/rootfs/etc/passwd")?,
@@ -189,17 +189,26 @@ fn backups() -> Result<()> {
 
 #[test]
 fn protection() -> Result<()> {
-    run_in_cluster("protection", 1)
+    let rack = rack("protection", 3)?;
+    share_mnt(&rack)?;
+    rack.hosts[0].sh("mkdir /mnt/backups")?;
+
+    let _cluster = Cluster::form(&rack)?;
+    run(rack, Page::named("protection")?)
 }
 
 #[test]
 fn failover() -> Result<()> {
-    run_in_cluster("failover", 3)
+    let rack = rack("failover", 3)?;
+    let _cluster = Cluster::form(&rack)?;
+    run(rack, Page::named("failover")?.before("## Keep instances together")?)
 }
 
 #[test]
 fn monitoring() -> Result<()> {
-    run_in_cluster("monitoring", 1)
+    let rack = rack("monitoring", 1)?;
+    let _cluster = Cluster::form(&rack)?;
+    run(rack, Page::named("monitoring")?.before("## Test the cluster")?)
 }
 
 #[test]
@@ -211,17 +220,12 @@ fn notifications() -> Result<()> {
         echo {SWITCH_ADDRESS} smtp.example.com >hosts; mount --bind hosts /etc/hosts"
     ))?;
     let _cluster = Cluster::form(&rack)?;
-    run(rack, "man/guide/notifications.md")
+    run(rack, Page::named("notifications")?.before("## Send to a chat")?)
 }
 
 #[test]
-fn remote_clients() -> Result<()> {
-    run_in_cluster("remote-clients", 1)
-}
-
-#[test]
-fn web_interface() -> Result<()> {
-    run_in_cluster("web-interface", 1)
+fn console() -> Result<()> {
+    run_in_cluster("console", 1)
 }
 
 #[test]
@@ -233,7 +237,7 @@ fn rest_api() -> Result<()> {
 fn run_in_cluster(page: &str, members: u8) -> Result<()> {
     let rack = rack(page, members)?;
     let _cluster = Cluster::form(&rack)?;
-    run(rack, &format!("man/guide/{page}.md"))
+    run(rack, Page::named(page)?)
 }
 
 /// Mounts one directory at `/mnt` of all hosts, as a file server would.
@@ -261,8 +265,8 @@ pub(crate) fn rack(page: &str, hosts: u8) -> Result<Rack> {
     Ok(rack)
 }
 
-/// Runs a page and the pages that continue it.
-pub(crate) fn run(rack: Rack, page: &str) -> Result<()> {
-    Page::read(page)?.run(&rack.hosts)?;
+/// Runs the commands of a page, and checks the logs of the hosts.
+pub(crate) fn run(rack: Rack, page: Page) -> Result<()> {
+    page.run(&rack.hosts)?;
     rack.finish()
 }

@@ -15,6 +15,8 @@ use tests::{
     wait::wait_until,
 };
 
+use crate::manual::{self, Page};
+
 const CREATE_MAIL: &str =
     "lxc notification target create ops smtp server=10.0.0.250 to=ops@example.com";
 const PASSWORD: &str = "tr0ub4dor-and-3";
@@ -158,7 +160,7 @@ fn the_recipes_for_chat_services_send_the_documented_requests() -> Result<()> {
         "cd; echo s3cret >gotify-token.txt
         for name in slack discord teams telegram ntfy; do echo {url}/$name >$name-url.txt; done"
     ))?;
-    crate::manual::run(rack, "man/guide/webhooks.md")
+    manual::run(rack, Page::named("notifications")?.after("## Send to a chat")?)
 }
 
 /// Waits until Alertmanager has this number of active alerts about the project `default`, and returns them.

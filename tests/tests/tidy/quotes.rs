@@ -3,7 +3,7 @@
 use crate::files::File;
 
 /// The page with the messages.
-const PAGE: &str = "man/guide/troubleshooting.md";
+const PAGE: &str = "man/guide/recovery.md";
 
 /// Rejects quoted messages that no program contains, so that operators find the message they see.
 pub(crate) fn quotes(files: &[File]) -> Vec<String> {

@@ -184,7 +184,7 @@ fn the_commands_of_the_manual_recover_a_disk() {
         let whole = repository.list(&id, "/instance/root.img", false).await;
         assert_eq!(whole.unwrap_err(), Error::NoSuchFile);
 
-        let page = include_str!("../../../../man/guide/backups-reference.md");
+        let page = include_str!("../../../../man/guide/backups.md");
         let block = page.split("```").find(|block| block.contains("root.img bs=")).unwrap();
         let (_, commands) = block.split_once('\n').unwrap();
 

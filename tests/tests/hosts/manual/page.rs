@@ -1,6 +1,6 @@
-//! A page of the manual as a sequence of commands. tests/README.md describes the markers of its blocks.
+//! A chapter of the manual as a sequence of commands. tests/README.md describes the markers of its blocks.
 
-use std::{fs, mem};
+use std::fs;
 
 use anyhow::{Context, Result, bail, ensure};
 use tests::{flavour::workspace, host::Host};
@@ -10,8 +10,6 @@ const GUIDE: &str = "man/guide";
 const PROLOGUE: &str = "set -euo pipefail; cd; PS4='line $LINENO: '; set -x";
 /// Languages of blocks that contain no commands.
 const NO_COMMANDS: [&str; 5] = ["ini", "json", "nginx", "text", "yaml"];
-/// The words before the link to the page whose objects a page uses.
-const CONTINUES: &str = "The examples continue those of [";
 /// Seconds after which a script is stopped, because some commands wait for a condition.
 const TIMEOUT: &str = "180";
 
@@ -45,9 +43,7 @@ impl Page {
     /// Reads a page, given its path in the repository.
     pub(crate) fn read(path: &str) -> Result<Self> {
         let text = fs::read_to_string(workspace().join(path)).context(path.to_owned())?;
-        let pending = commands(&text).context(path.to_owned())?;
-
-        Ok(Self { path: path.to_owned(), text, pending })
+        Self::parse(path, text)
     }
 
     /// Replaces a value that readers also have to replace, such as the path of a disk.
@@ -61,25 +57,46 @@ impl Page {
         Ok(())
     }
 
+    /// Keeps the commands before a heading. Another test runs the others, which need different hosts.
+    pub(crate) fn before(mut self, heading: &str) -> Result<Self> {
+        self.pending = self.take_until(heading)?;
+        Ok(self)
+    }
+
+    /// Keeps the commands after a heading.
+    pub(crate) fn after(mut self, heading: &str) -> Result<Self> {
+        self.take_until(heading)?;
+        Ok(self)
+    }
+
     /// Runs the commands before a heading, so that the test can cause the situation that the section describes.
     pub(crate) fn run_until(&mut self, hosts: &[Host], heading: &str) -> Result<()> {
+        let lines = self.take_until(heading)?;
+        self.run_lines(hosts, &lines)
+    }
+
+    /// Runs the remaining commands.
+    pub(crate) fn run(self, hosts: &[Host]) -> Result<()> {
+        self.run_lines(hosts, &self.pending)
+    }
+
+    fn parse(path: &str, text: String) -> Result<Self> {
+        let pending = commands(&text).context(path.to_owned())?;
+        Ok(Self { path: path.to_owned(), text, pending })
+    }
+
+    /// Removes the commands before a heading, and returns them.
+    fn take_until(&mut self, heading: &str) -> Result<Vec<Line>> {
         let end = self.text.lines().position(|line| line == heading);
         let end = end.with_context(|| format!("{} lacks {heading}", self.path))?;
 
-        let lines = mem::take(&mut self.pending).into_iter();
-        let (before, after): (Vec<_>, _) = lines.partition(|line| line.number <= end);
-        self.pending = after;
-
-        self.run_lines(hosts, &before)
-    }
-
-    /// Runs the remaining commands, and then the pages that continue this one.
-    pub(crate) fn run(self, hosts: &[Host]) -> Result<()> {
-        self.run_lines(hosts, &self.pending)?;
-        self.continuations()?.into_iter().try_for_each(|page| page.run(hosts))
+        let count = self.pending.partition_point(|line| line.number <= end);
+        Ok(self.pending.drain(..count).collect())
     }
 
     fn run_lines(&self, hosts: &[Host], lines: &[Line]) -> Result<()> {
+        ensure!(!lines.is_empty(), "this part of {} has no commands", self.path);
+
         for part in lines.chunk_by(|one, next| one.host == next.host) {
             let name = part[0].host.as_ref().unwrap_or(&hosts[0].name);
             let host = hosts.iter().find(|host| host.name == *name);
@@ -97,26 +114,6 @@ impl Page {
         }
         Ok(())
     }
-
-    /// Returns the pages that continue this one, in alphabetical order.
-    fn continuations(&self) -> Result<Vec<Self>> {
-        let mut pages = Vec::new();
-        for entry in fs::read_dir(workspace().join(GUIDE))? {
-            let entry = entry?;
-            let path = format!("{GUIDE}/{}", entry.file_name().display());
-            if !path.ends_with(".md") {
-                continue;
-            }
-
-            let text = fs::read_to_string(entry.path())?;
-            if predecessor(&text).is_some_and(|file| self.path == format!("{GUIDE}/{file}")) {
-                pages.push(Self::read(&path)?);
-            }
-        }
-
-        pages.sort_by(|one, other| one.path.cmp(&other.path));
-        Ok(pages)
-    }
 }
 
 impl Block {
@@ -132,13 +129,6 @@ impl Block {
 
         bail!("use `sh`, `sh on HOST`, `sh not-run: REASON` or one of {NO_COMMANDS:?}")
     }
-}
-
-/// Returns the file name of the page that a page continues.
-fn predecessor(page: &str) -> Option<&str> {
-    let (_, link) = page.split_once(CONTINUES)?;
-    let (_, target) = link.split_once("](")?;
-    target.split([')', '#']).next()
 }
 
 /// Returns the lines of all blocks that run.
@@ -184,12 +174,14 @@ fn scripts_keep_the_line_numbers_of_their_pages() -> Result<()> {
 }
 
 #[test]
-fn pages_name_their_hosts_and_their_predecessor() -> Result<()> {
-    let page = "[A](a.md). The examples continue those of [B](b.md#c).\n```sh on node2\na\n```\n```sh\nb\n```";
-    let hosts = Vec::from_iter(commands(page)?.into_iter().map(|line| line.host));
+fn a_heading_divides_the_commands_with_their_hosts() -> Result<()> {
+    let text = "# A\n```sh on node2\na\n```\n## B\n```sh\nb\n```";
+    let page = || Page::parse("a.md", text.to_owned());
+    let hosts = |page: Page| Vec::from_iter(page.pending.into_iter().map(|line| line.host));
 
-    assert_eq!(hosts, [Some("node2".to_owned()), None]);
-    assert_eq!(predecessor(page), Some("b.md"));
+    assert_eq!(hosts(page()?.before("## B")?), [Some("node2".to_owned())]);
+    assert_eq!(hosts(page()?.after("## B")?), [None]);
+    assert!(page()?.after("## C").is_err());
     Ok(())
 }
 

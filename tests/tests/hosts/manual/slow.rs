@@ -1,4 +1,4 @@
-//! The pages that need disks, servers, failures or further hosts.
+//! The chapters and sections that need disks, servers, failures or further hosts.
 
 use anyhow::{Result, ensure};
 use tests::{
@@ -38,12 +38,14 @@ fn security() -> Result<()> {
 }
 
 #[test]
-fn groups() -> Result<()> {
-    let rack = rack("groups", 3)?;
+fn instances_that_stay_together() -> Result<()> {
+    let rack = rack("together", 3)?;
     share_mnt(&rack)?;
     let _cluster = Cluster::form(&rack)?;
     rack.hosts[0].sh("echo secret | lxc backup target add offsite /mnt/offsite")?;
-    run(rack, "man/guide/groups.md")
+
+    let page = Page::named("failover")?.after("## Keep instances together")?;
+    run(rack, page.before("## Lose no write of a VM")?)
 }
 
 #[test]
@@ -72,31 +74,19 @@ fn production() -> Result<()> {
 fn forming_a_cluster() -> Result<()> {
     let mut rack = rack("forming-a-cluster", 3)?;
     let _cluster = Cluster::form(&rack)?;
+    let _joiner = Daemon::start_ready(rack.add(Flavour::Ours)?)?;
     let _standalone = Daemon::start_ready(rack.add(Flavour::Ours)?)?;
 
-    run(rack, "man/guide/forming-a-cluster.md")
+    run(rack, Page::named("forming-a-cluster")?)
 }
 
 #[test]
-fn preseeds() -> Result<()> {
-    let rack = rack("preseeds", 2)?;
-    let _daemons = start_daemons(&rack)?;
-
-    run(rack, "man/guide/preseeds.md")
-}
-
-#[test]
-fn operating() -> Result<()> {
-    run_in_cluster("operating", 4)
-}
-
-#[test]
-fn maintenance_and_upgrading() -> Result<()> {
-    let rack = rack("maintenance", 3)?;
+fn operating_and_upgrading() -> Result<()> {
+    let rack = rack("operating", 4)?;
     let _cluster = Cluster::form(&rack)?;
 
-    Page::named("maintenance")?.run(&rack.hosts)?;
-    run(rack, "man/guide/upgrading.md")
+    Page::named("operating")?.run(&rack.hosts)?;
+    run(rack, Page::named("upgrading")?)
 }
 
 #[test]
@@ -104,7 +94,7 @@ fn backup_targets() -> Result<()> {
     let mut rack = rack("backup-targets", 1)?;
     let _cluster = Cluster::form(&rack)?;
 
-    let mut page = Page::named("backup-targets")?;
+    let mut page = Page::named("backups")?.after("## Use a backup server")?;
     add_backup_server(&mut rack, &mut page)?;
 
     // A scheduled job could lock the repository while the page prunes it.
@@ -112,9 +102,9 @@ fn backup_targets() -> Result<()> {
         "--ssh-key-file",
         &format!("{} check.schedule=@never --ssh-key-file", offsite::UNSCHEDULED),
     )?;
-    page.run_until(&rack.hosts, "## An append-only server")?;
+    page.run_until(&rack.hosts, "### An append-only server")?;
 
-    rack.hosts[0].sh("lxc backup create offsite --all")?;
+    rack.hosts[0].sh("lxc backup create vault --all")?;
     page.run(&rack.hosts)?;
     rack.finish()
 }
@@ -126,13 +116,13 @@ fn disks() -> Result<()> {
     let _cluster = Cluster::form(&rack)?;
     let host = &rack.hosts[0];
 
-    let mut page = Page::named("disks")?;
+    let mut page = Page::named("storage")?.after("## Create a pool on disks")?;
     let disks = add_disks(&rack, &mut page)?;
-    page.run_until(&rack.hosts, "## Failed disks")?;
+    page.run_until(&rack.hosts, "## Replace a failed disk")?;
 
     let repository = Repository::create(&rack.folder.join("repository"))?;
     offsite::add_target(host, "offsite", &repository.url(), "")?;
-    host.sh("lxc backup create offsite web")?;
+    host.sh("lxc backup create offsite db")?;
 
     let file = rack.folder.join("DISK2");
     host.sh(&format!(
@@ -162,10 +152,10 @@ fn lost_host() -> Result<()> {
     protection::wait(owner, "db", "a replica", |found| found.replicated_at().is_some())?;
     owner.sh("echo newer | lxc file push -p - web/srv/orders.csv")?;
 
-    let mut page = Page::named("lost-host")?;
+    let mut page = Page::named("recovery")?.before("## All hosts are lost")?;
     rack.hosts[0].power_off()?;
     protection::wait(&rack.hosts[1], "web", "a failover", |found| found.location == "node2")?;
-    page.run_until(&rack.hosts, "## Lost data")?;
+    page.run_until(&rack.hosts, "### Get the lost data back")?;
     wait_for_state(&rack.hosts[1], "db", "RUNNING")?;
 
     rack.reboot(0)?;
@@ -173,7 +163,7 @@ fn lost_host() -> Result<()> {
     protection::wait_delivered(&rack.hosts[1], "web")?;
     let snapshot = rack.hosts[1].sh("lxc info web | grep -o -m 1 'lost-[0-9-]*'")?;
     page.replace("lost-20261228-022840", snapshot.trim())?;
-    page.run_until(&rack.hosts, "## Running without a quorum")?;
+    page.run_until(&rack.hosts, "## The cluster has no quorum")?;
 
     protection::wait_guarded(&rack.hosts[1], "web")?;
     rack.hosts[0].power_off()?;
@@ -190,7 +180,7 @@ fn copies_between_clusters() -> Result<()> {
     let _daemons = start_daemons(&rack)?;
     rack.hosts.iter().try_for_each(cluster::bootstrap)?;
 
-    run(rack, "man/guide/copies-between-clusters.md")
+    run(rack, Page::named("placement")?.after("## Copy to another cluster")?)
 }
 
 #[test]
@@ -199,7 +189,7 @@ fn moving_in() -> Result<()> {
     let _cluster = Cluster::form(&rack)?;
     let _lxd = add_lxd(&mut rack)?;
 
-    run(rack, "man/guide/moving-in.md")
+    run(rack, Page::named("moving-in")?.before("## Replace LXD on its hosts")?)
 }
 
 #[test]
@@ -211,7 +201,8 @@ fn replacing_lxd() -> Result<()> {
     rack.hosts[1].sh("lxd shutdown")?;
     lxd.wait_end()?;
 
-    let mut page = Page::named("replacing-lxd")?;
+    let page = Page::named("moving-in")?.after("## Replace LXD on its hosts")?;
+    let mut page = page.before("## Move from Proxmox VE")?;
     page.replace("/var/lib/lxd.old", &rack.hosts[1].data().display().to_string())?;
     page.run(&rack.hosts)?;
     rack.finish()
@@ -226,7 +217,7 @@ fn moving_from_proxmox() -> Result<()> {
     rack.hosts[0].sh(&format!("ROOTFS={}; {VZDUMP}", rootfs.display()))?;
     rack.hosts[0].sh("ip link add br0 type bridge")?;
 
-    run(rack, "man/guide/moving-from-proxmox.md")
+    run(rack, Page::named("moving-in")?.after("## Move from Proxmox VE")?)
 }
 
 #[test]
@@ -251,7 +242,12 @@ fn virtual_machines() -> Result<()> {
         cp {folder}/install.iso ~/debian.iso"
     ))?;
 
-    run(rack, "man/guide/virtual-machines.md")
+    // Emulated guests are slow, and each part has a separate timeout.
+    let mut page = Page::named("virtual-machines")?;
+    page.run_until(&rack.hosts, "## Move a running VM")?;
+    page.run_until(&rack.hosts, "## Import a VM")?;
+    page.run(&rack.hosts)?;
+    run(rack, Page::named("failover")?.after("## Lose no write of a VM")?)
 }
 
 fn start_daemons(rack: &Rack) -> Result<Vec<Daemon>> {

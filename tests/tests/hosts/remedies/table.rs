@@ -156,15 +156,11 @@ fn each_code_has_a_case() -> Result<()> {
 
 #[test]
 fn each_code_is_in_the_manual() -> Result<()> {
-    let manual = read("man/guide/monitoring-reference.md")?;
+    let manual = read("man/guide/problems.md")?;
+    let (_, tables) = manual.split_once("\n## ").context("find the first table of codes")?;
 
-    let mut listed = Vec::new();
-    for (heading, column) in [("## Types of warnings", 2), ("## Other codes", 1)] {
-        let (_, rest) = manual.split_once(heading).context(heading)?;
-        let lines = rest.lines().take_while(|line| !line.starts_with('#'));
-        let cells = lines.filter_map(|line| line.split('|').nth(column));
-        listed.extend(cells.flat_map(|cell| cell.split('`').skip(1).step_by(2)));
-    }
+    let cells = tables.lines().filter_map(|line| line.split('|').nth(1));
+    let listed = cells.flat_map(|cell| cell.split('`').skip(1).step_by(2));
     compare_with_all_codes(listed)
 }
 

@@ -1,11 +1,11 @@
 # The steps of the tests of proxies. The member node2 is also the client, and node3 is the proxy.
-PAGE=$0/../../../../man/guide/reverse-proxies.md
+PAGE=$0/../../../../man/guide/certificates.md
 SHARED=$HOME/../..
 URL=https://lxd.example.com
 
 # recipe HEADING: runs the commands in a section of the page.
 recipe() {
-    sed -n "/^## $1\$/,/^## /p" "$PAGE" | awk '/^```/ { runs = $0 == "```sh"; next } runs' >recipe.sh
+    sed -n "/^### $1\$/,/^##/p" "$PAGE" | awk '/^```/ { runs = $0 == "```sh"; next } runs' >recipe.sh
     [ -s recipe.sh ]
     # shellcheck source=/dev/null
     . ./recipe.sh
@@ -37,7 +37,7 @@ prepare_client() {
     echo 10.0.0.3 lxd.example.com other.example.com >hosts
     mount --bind hosts /etc/hosts
 
-    recipe 'Trusting the proxy'
+    recipe 'Trust the proxy'
 }
 
 # Gives the host private copies of the folders that the recipes and the proxies change.
@@ -62,7 +62,7 @@ issue_certificate() {
 
 connect_with_token() {
     local token claims
-    recipe 'Connecting with a token'
+    recipe 'Connect with a token'
     prints "^$URL:443/ui/#login=" lxc webui work:
     rejected 'terminates TLS' lxc remote add tls $URL:443 --token "$(lxc config trust add --name tls --quiet)"
 
@@ -85,7 +85,7 @@ connect_with_token() {
 }
 
 connect_with_certificate() {
-    recipe 'Connecting with a client certificate' <<<y
+    recipe 'Connect with a client certificate' <<<y
 
     # Neither pings nor the timeouts of TCP may cut streams that wait for their reader.
     stall_streams "$DEBIAN_LXC" &

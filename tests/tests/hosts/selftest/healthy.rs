@@ -171,5 +171,5 @@ fn the_commands_of_the_manual_run() -> Result<()> {
     let _cluster = Cluster::form(&rack)?;
     scene::add_target(&rack)?;
 
-    manual::run(rack, "man/guide/selftest.md")
+    manual::run(rack, manual::Page::named("monitoring")?.after("## Test the cluster")?)
 }
