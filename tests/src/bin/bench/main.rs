@@ -56,7 +56,7 @@ struct Arguments {
     /// Number of rounds, each with a new cluster; the tables show medians
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..))]
     rounds: u32,
-    /// Skip rows that take seconds: writes and changes of the leader
+    /// Skip the rows that take seconds, except for launches, `lxc exec`, and the memory and CPU time of the daemon
     #[arg(long)]
     quick: bool,
     /// Add the rows that take minutes: much data, many objects and members, replicas, backups and machines

@@ -14,7 +14,7 @@ pub(super) const LINES: &[Line] = &[
     line(Row::ChurnMemory, Growth, Mebibytes, "anonymous memory after 300 short-lived containers")
         .limit(50.0),
     line(Row::WrittenDisk, Growth, Mebibytes, "database directory after 8,100 writes").limit(20.0),
-    line(Row::IdleCpu, Long, Percent, "idle leader: CPU time").lxd(2.0),
+    line(Row::IdleCpu, Always, Percent, "idle leader: CPU time").lxd(2.0),
     line(Row::DaemonsIdleCpu, Growth, Percent, "idle leader of {} members: CPU time")
         .sizes(&[DAEMONS]),
     line(
