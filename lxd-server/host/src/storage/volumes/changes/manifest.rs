@@ -8,6 +8,7 @@ use std::ops::Range;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::blocks::ChangedRanges;
@@ -61,11 +62,7 @@ pub(super) struct Comparison {
 impl Manifest {
     /// Reads a manifest, or returns `None` if it is missing or damaged.
     pub(crate) fn load(path: &Path) -> Option<Self> {
-        let file = BufReader::new(File::open(path).ok()?);
-
-        // No field is borrowed from this buffer, but postcard only reserves room for lists that would fit into it.
-        let mut buffer = [0; 4096];
-        postcard::from_io((file, &mut buffer)).ok().map(|(manifest, _)| manifest)
+        read(path)
     }
 
     /// Writes the manifest to disk. It only appears at `path` when it is complete.
@@ -124,24 +121,6 @@ impl Manifest {
                 ranges.insert_difference(path, blocks, version);
             }
         }
-    }
-
-    /// Returns whether the receiver is known to have exactly the files of a tree.
-    pub(crate) fn describes(mut self, tree: &Tree) -> Result<bool, Error> {
-        let Comparison { listing, missing } = self.compare(tree)?;
-
-        // A copy of a volume gives new ctimes to the directories above its subvolumes.
-        let is_same_directory = |path: &OsStr| {
-            let attributes = tree.find_directory(path).ok()??.attributes_with_flags().ok()?;
-            Some(self.entries.get(path)?.attributes? == Digest::of_value(&attributes))
-        };
-        let is_same = |(path, found): (&OsString, &Found)| {
-            self.is_current(path, found) || is_same_directory(path) == Some(true)
-        };
-
-        Ok(missing.is_empty()
-            && self.locked == listing.locked
-            && listing.entries.iter().all(is_same))
     }
 
     /// Walks through a tree. Unchanged files cost no memory, because an instance may be paused meanwhile.
@@ -217,6 +196,15 @@ impl Entry {
     fn is_current(&self, found: &Found) -> bool {
         self.kind == found.kind && self.version == Some(found.version) && self.links == found.links
     }
+}
+
+/// Reads the file of a manifest.
+pub(super) fn read<T: DeserializeOwned>(path: &Path) -> Option<T> {
+    let file = BufReader::new(File::open(path).ok()?);
+
+    // No field is borrowed from this buffer, but postcard only reserves room for lists that would fit into it.
+    let mut buffer = [0; 4096];
+    postcard::from_io((file, &mut buffer)).ok().map(|(manifest, _)| manifest)
 }
 
 /// Returns the range of the paths in a directory.

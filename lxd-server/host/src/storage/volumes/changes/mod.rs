@@ -10,6 +10,7 @@ mod digests;
 pub(super) mod efforts;
 pub(super) mod incomplete;
 pub(super) mod manifest;
+pub(super) mod outline;
 pub(super) mod pass;
 pub(super) mod quiet;
 pub(super) mod section;

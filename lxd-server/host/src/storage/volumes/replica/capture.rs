@@ -13,6 +13,7 @@ use super::{Format, Part, Store, exists, native, zfs};
 use crate::storage::managed::contents;
 use crate::storage::volumes::changes::efforts::Efforts;
 use crate::storage::volumes::changes::manifest::Manifest;
+use crate::storage::volumes::changes::outline::Outline;
 use crate::storage::volumes::changes::{btrfs, pass, quiet};
 use crate::storage::volumes::moment::{Moment, Reading};
 use crate::storage::volumes::tree::Tree;
@@ -92,16 +93,18 @@ impl Store {
                 return zfs::is_unchanged(&store, &path, base);
             }
 
-            let Some(mut manifest) = Manifest::load(&store.manifest(base)) else {
-                return Ok(false);
-            };
-            let tree = Tree::open(&path, store.is_btrfs())?;
-            manifest.set_origin(&contents(&path), &tree);
-
-            if is_in_memory(&tree.path) {
-                return pass::is_empty(&tree, manifest);
+            let file = store.manifest(base);
+            let origin = contents(&path);
+            let open = || Tree::open(&path, store.is_btrfs());
+            if !is_in_memory(&path) {
+                let outline = Outline::load(&file);
+                return outline.map_or(Ok(false), |outline| outline.describes(&origin, &open()?));
             }
-            manifest.describes(&tree)
+
+            let Some(mut manifest) = Manifest::load(&file) else { return Ok(false) };
+            let tree = open()?;
+            manifest.set_origin(&origin, &tree);
+            pass::is_empty(&tree, manifest)
         })
         .await
     }

@@ -244,6 +244,10 @@ impl Digest {
         Self(*blake3::hash(data).as_bytes().first_chunk().expect("a hash has 32 bytes"))
     }
 
+    pub(crate) fn number(self) -> u128 {
+        u128::from_le_bytes(self.0)
+    }
+
     pub(crate) fn of_value(value: &impl Serialize) -> Self {
         Self::of(&postcard::to_stdvec(value).expect("paths and numbers can be written"))
     }
