@@ -135,7 +135,7 @@ fn an_instance_that_has_to_leave_is_not_killed_without_a_timeout() -> Outcome {
     assert!(error.contains("\"web\" has not shut down"), "{error}");
     assert_eq!(one.places(), "web Running node1");
 
-    // It still counts as running.
+    // The instance still counts as running.
     one.reset();
     assert_eq!(one.places(), "web Running node1");
     Ok(())

@@ -72,7 +72,7 @@ impl<'a> Holder<'a> {
         Ok(works.then_some(Self { ctx, group, member, mirrored: None, _locked }))
     }
 
-    /// Creates or updates the replicas on the receiver. Those that the instances do not need are deleted after the move
+    /// Creates or updates the replicas on the receiver. If the instances need none there, they are deleted after the move
     /// like any other.
     pub(super) async fn create(
         ctx: &'a Context,
