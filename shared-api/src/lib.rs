@@ -45,6 +45,7 @@ pub mod sql;
 pub mod storage;
 pub mod tasks;
 pub mod terminal;
+pub mod text;
 pub mod token;
 pub mod upgrades;
 pub mod usage;

@@ -7,7 +7,7 @@ mod parse;
 mod saved;
 
 pub use parse::from_str;
-pub use saved::{decode, from_edited, from_file};
+pub use saved::{from_edited, from_file};
 
 use serde::Serialize;
 use serde_yaml::{Mapping, Value};

@@ -5,6 +5,7 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde::Deserialize;
 use shared_api::fingerprint::Fingerprint;
+use shared_api::text::unmarked;
 
 /// A token from `lxc auth identity token issue`.
 pub(crate) struct BearerToken {
@@ -21,7 +22,7 @@ struct Claims {
 impl BearerToken {
     /// Parses a token. White space is ignored, because terminals insert it into copied text.
     pub(crate) fn parse(text: &str) -> anyhow::Result<Self> {
-        let text: String = text.trim_start_matches('\u{feff}').split_whitespace().collect();
+        let text: String = unmarked(text).split_whitespace().collect();
         let claims = claims(&text)
             .context("Invalid bearer token; \"lxc auth identity token issue\" prints one")?;
         Ok(Self { text, server: claims.server_cert_fingerprint })

@@ -7,7 +7,7 @@ use anyhow::{Context as _, anyhow};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde::Deserialize;
-use shared_api::yaml;
+use shared_api::text;
 
 use super::host;
 use crate::context::Context;
@@ -49,7 +49,7 @@ pub(super) fn login(ctx: &Context, url: &str) -> io::Result<Option<Login>> {
 }
 
 fn find(bytes: &[u8], url: &str) -> anyhow::Result<Option<Login>> {
-    let text = yaml::decode(bytes)?;
+    let text = text::decode(bytes)?;
     if text.trim().is_empty() {
         return Ok(None);
     }

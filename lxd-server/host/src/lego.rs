@@ -12,6 +12,7 @@ use shared_api::address::Address;
 use shared_api::config::acme::{Binding, Variable};
 use shared_api::download::Proxies;
 use shared_api::notifications::HIDDEN;
+use shared_api::text::unmarked;
 use tempfile::NamedTempFile;
 
 use crate::path::Directory;
@@ -91,7 +92,7 @@ impl Order<'_> {
 
         let roots = temporary_file(&folder)?;
         if !self.ca_cert.is_empty() {
-            fs::write(&roots, self.ca_cert.trim_start_matches('\u{feff}'))?;
+            fs::write(&roots, unmarked(self.ca_cert))?;
             program = program
                 .env("LEGO_CA_CERTIFICATES", roots.path().display().to_string())
                 .env("LEGO_CA_SYSTEM_CERT_POOL", true.to_string());

@@ -7,6 +7,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 
 use super::check::{Checked, ensure};
 use crate::address::Address;
+use crate::text::unmarked;
 
 /// The beginning of the names of all these keys.
 pub const PREFIX: &str = "acme.";
@@ -72,7 +73,7 @@ pub fn http_address(value: &str) -> Result<SocketAddr, String> {
 
 /// Parses lines of `NAME=VALUE`, as in a file for a shell. Errors contain no part of the text.
 pub fn variables(text: &str) -> Result<Vec<Variable>, String> {
-    let lines = text.trim_start_matches('\u{feff}').lines().map(str::trim).zip(1_usize..);
+    let lines = unmarked(text).lines().map(str::trim).zip(1_usize..);
     let lines = lines.filter(|(line, _)| !line.is_empty() && !line.starts_with('#'));
 
     lines

@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use crate::text::unmarked;
 use serde::de::{Error as _, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 
@@ -25,7 +26,7 @@ impl Tree {
     /// Parses the first document of a body. A byte order mark is skipped, because editors on Windows write it.
     pub(super) fn parse(body: &[u8]) -> Result<Self, Error> {
         let text = String::from_utf8_lossy(body);
-        let text = replace_unpaired_surrogates(text.trim_start_matches('\u{feff}'));
+        let text = replace_unpaired_surrogates(unmarked(&text));
         Self::deserialize(&mut serde_json::Deserializer::from_str(&text)).map_err(Error::custom)
     }
 }

@@ -7,6 +7,7 @@ use serde_yaml::{Error, Value};
 use std::collections::BTreeMap;
 
 use super::from_str;
+use crate::text;
 
 /// Characters that look like a space, or like nothing, but are text in YAML.
 const FALSE_SPACES: [char; 6] =
@@ -20,19 +21,18 @@ const BOOLEANS: [(&str, &str); 6] = [
     ("n", "false"),
     ("off", "false"),
 ];
-/// The number of such words that are replaced. Each one takes a pass over the text.
-const BOOLEANS_MAX: usize = 16;
 
 /// Parses a file in UTF-8 or UTF-16. Returns `None` if it only contains comments.
 ///
 /// # Errors
 /// The file is malformed, does not fit the type, or exceeds a limit.
 pub fn from_file<T: DeserializeOwned>(bytes: &[u8]) -> Result<Option<T>, Error> {
-    let text = decode(bytes)?.replace("\r\n", "\n").replace('\r', "\n");
-    let mut lines: Vec<String> = text.split('\n').map(str::to_owned).collect();
-    remove_frame(&mut lines);
+    let text = text::decode(bytes).map_err(Error::custom)?.replace("\r\n", "\n");
+    let mut lines: Vec<String> = text.split(['\n', '\r']).map(str::to_owned).collect();
+    remove_last_separator(&mut lines);
     reject_false_spaces(&lines)?;
-    let mut replaced = 0;
+
+    // Only the type knows whether a word such as `yes` is a boolean or text, so the error for it shows the line.
     loop {
         let error = match from_str(&lines.join("\n")) {
             Ok(value) => return Ok(value),
@@ -40,8 +40,8 @@ pub fn from_file<T: DeserializeOwned>(bytes: &[u8]) -> Result<Option<T>, Error> 
         };
         let number = error.location().map_or(1, |location| location.line());
         let Some(line) = lines.get_mut(number.saturating_sub(1)) else { return Err(error) };
-        match with_boolean(line).filter(|_| replaced < BOOLEANS_MAX) {
-            Some(new) => (*line, replaced) = (new, replaced + 1),
+        match with_boolean(line) {
+            Some(new) => *line = new,
             None => return Err(explain(error, line, number)),
         }
     }
@@ -70,41 +70,10 @@ pub fn from_edited<T: DeserializeOwned + Serialize>(bytes: &[u8]) -> Result<Opti
     Ok(Some(object))
 }
 
-/// Returns the text of a file without its byte order mark.
-///
-/// # Errors
-/// If the file is neither UTF-8 nor UTF-16 with such a mark.
-pub fn decode(bytes: &[u8]) -> Result<String, Error> {
-    let utf16 = |bytes: &[u8], unit: fn([u8; 2]) -> u16| {
-        let units = bytes.chunks(2).map(|pair| pair.try_into().ok().map(unit));
-        let text =
-            units.collect::<Option<Vec<u16>>>().and_then(|all| String::from_utf16(&all).ok());
-        text.ok_or_else(|| Error::custom("invalid UTF-16; save the file as UTF-8"))
-    };
-    match bytes {
-        [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes),
-        [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes),
-        [0xef, 0xbb, 0xbf, rest @ ..] | rest => {
-            str::from_utf8(rest).map(str::to_owned).map_err(|error| {
-                let number = rest[..error.valid_up_to()].split(|byte| *byte == b'\n').count();
-                at_line(number, "the text has another encoding; save the file as UTF-8")
-            })
-        }
-    }
-}
-
-/// Clears the lines of a Markdown code fence around the document, and a `---` after it.
-fn remove_frame(lines: &mut [String]) {
+/// Clears a `---` after the document, which would begin a second one.
+fn remove_last_separator(lines: &mut [String]) {
     let has_content = |line: &&mut String| !line.trim().is_empty() && !line.starts_with('#');
-    let mut content: Vec<&mut String> = lines.iter_mut().filter(has_content).collect();
-    if let [first, .., last] = &mut content[..]
-        && first.starts_with("```")
-        && last.trim_end() == "```"
-    {
-        first.clear();
-        last.clear();
-    }
-    if let Some(last) = content.into_iter().rfind(|line| !line.is_empty())
+    if let Some(last) = lines.iter_mut().rfind(has_content)
         && last.trim_end() == "---"
     {
         last.clear();
@@ -195,11 +164,17 @@ mod tests {
             CLEAN.replace('\n', "\r").into_bytes(),
             CLEAN.replace("true", "Yes # for tests").into_bytes(),
             format!("---\n{CLEAN}---\n# end\n").into_bytes(),
-            format!("```yaml\n{CLEAN}```\n").into_bytes(),
             format!("{CLEAN}name: web\nused_by: []\nproject: default").into_bytes(),
         ] {
             assert_eq!(read(&bytes), Ok(Some(clean.clone())), "{}", bytes.escape_ascii());
         }
+    }
+
+    #[test]
+    fn any_number_of_words_can_be_booleans() {
+        let text = String::from_iter((0..40).map(|number| format!("key{number}: yes\n")));
+        let flags: BTreeMap<String, bool> = from_file(text.as_bytes()).unwrap().unwrap();
+        assert_eq!(Vec::from_iter(flags.into_values()), [true; 40]);
     }
 
     #[test]
@@ -217,7 +192,7 @@ mod tests {
             ("config:\n\u{a0}\u{a0}a.b: c\n", "line 2: a no-break space"),
             ("config:\n  a.b:\u{a0}c\n", "line 2: a no-break space"),
             ("description: a\nprofiles:\n-\u{a0}web\n", "line 3: a no-break space"),
-            ("```\nconfig: {}\n", "line 1: ``` belongs to Markdown"),
+            ("```yaml\nconfig: {}\n```\n", "line 1: ``` belongs to Markdown"),
             ("Confg:\n  a.b: c\n", "unknown field \"Confg\"; did you mean \"config\"?"),
             ("config:\nlimits.cpu: 2\n", "unknown field \"limits.cpu\"; indent"),
         ] {

@@ -23,7 +23,7 @@ pub(super) fn read(
     found: &mut Map,
 ) -> anyhow::Result<()> {
     let bytes = super::read(path)?;
-    let text = shared_api::yaml::decode(&bytes).with_context(|| path.display().to_string())?;
+    let text = shared_api::text::decode(&bytes).with_context(|| path.display().to_string())?;
     let text = text.replace("\r\n", "\n");
 
     let mut rest = text.trim_start();

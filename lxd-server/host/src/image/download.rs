@@ -16,6 +16,7 @@ use sha2::{Digest, Sha256};
 use shared_api::architecture::Architecture;
 use shared_api::download::{Proxies, Resumption, without_credentials};
 use shared_api::fingerprint::Fingerprint;
+use shared_api::text::unmarked;
 
 use super::reach::{Guard, Reach};
 use super::simplestreams::Image;
@@ -296,7 +297,7 @@ pub struct InvalidRoots;
 /// Parses the certificates of private CAs in PEM. Only an empty text may contain none.
 pub fn parse_roots(pem: &str) -> Result<Vec<Certificate>, InvalidRoots> {
     let mut certificates = Vec::new();
-    for der in CertificateDer::pem_slice_iter(pem.trim_start_matches('\u{feff}').as_bytes()) {
+    for der in CertificateDer::pem_slice_iter(unmarked(pem).as_bytes()) {
         let der = der.map_err(|_| InvalidRoots)?;
         certificates.push(Certificate::from_der(&der).map_err(|_| InvalidRoots)?);
         // reqwest only parses a certificate when it builds a client.

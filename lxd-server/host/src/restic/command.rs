@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use shared_api::backups::Secrets;
+use shared_api::text::unmarked;
 use tempfile::TempDir;
 
 use super::location::{Location, Server};
@@ -128,7 +129,7 @@ pub(super) fn create_directory(path: &Path) -> Result<(), Error> {
 
 /// Writes a private file with the line ends that ssh requires, and returns its path relative to [`TOP`].
 fn write_private(scratch: &Path, name: &str, text: &str) -> Result<String, Error> {
-    let text = text.trim_start_matches('\u{feff}').trim().replace("\r\n", "\n");
+    let text = unmarked(text).trim().replace("\r\n", "\n");
     let path = scratch.join(name);
     let file = File::options().write(true).create_new(true).mode(0o600).open(&path);
     file.and_then(|mut file| writeln!(file, "{text}")).map_err(Error::host("write", &path))?;

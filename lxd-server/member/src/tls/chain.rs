@@ -7,6 +7,7 @@ use rustls::client::verify_server_name;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::server::ParsedCertificate;
+use shared_api::text;
 use x509_parser::prelude::{ASN1Time, FromDer, X509Certificate};
 
 /// A certificate with its private key and its intermediate certificates.
@@ -25,14 +26,14 @@ impl Chain {
         let invalid = || Error::invalid("The certificate must be X.509 in the format PEM");
 
         // Files that were joined can have a byte order mark each.
-        let pem = certificates.replace('\u{feff}', "");
+        let pem = certificates.replace(text::MARK, "");
         let certificates: Result<Vec<_>, _> =
             CertificateDer::pem_slice_iter(pem.as_bytes()).collect();
         let certificates = certificates.map_err(|_| invalid())?;
         let (first, intermediates) = certificates.split_first().ok_or_else(invalid)?;
         let (_, parsed) = X509Certificate::from_der(first).map_err(|_| invalid())?;
 
-        let key_pair = KeyPair::from_pem(pem, key.replace('\u{feff}', ""))
+        let key_pair = KeyPair::from_pem(pem, key.replace(text::MARK, ""))
             .map_err(|_| Error::invalid("The key must be PEM without a passphrase"))?;
 
         let time =

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail, ensure};
 use shared_api::backups::Secrets;
-use shared_api::yaml;
+use shared_api::text;
 use tokio::io::AsyncReadExt;
 
 use super::location::{Kind, Location};
@@ -155,7 +155,7 @@ impl Reader {
         let input = match self.input.take() {
             Some(input) => input,
             None => {
-                yaml::decode(&self.ui.input_bytes().await?).context("Invalid standard input")?
+                text::decode(&self.ui.input_bytes().await?).context("Invalid standard input")?
             }
         };
         let line = input.split_once('\n').filter(|_| form != Form::Document);
@@ -171,5 +171,5 @@ async fn read_file(path: &Path) -> anyhow::Result<String> {
     let file = tokio::fs::File::open(path).await.map_err(&failed)?;
     let count = file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes).await.map_err(&failed)?;
     ensure!(count as u64 <= FILE_BYTES_MAX, "{} is too large for a secret", path.display());
-    yaml::decode(&bytes).with_context(|| format!("Failed to read {}", path.display()))
+    text::decode(&bytes).with_context(|| format!("Failed to read {}", path.display()))
 }

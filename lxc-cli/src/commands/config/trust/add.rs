@@ -10,7 +10,7 @@ use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use shared_api::certificates::CertificatesPost;
 use shared_api::operations::Operation;
-use shared_api::{paths, yaml};
+use shared_api::{paths, text};
 
 use super::tokens;
 use crate::context::Context;
@@ -79,7 +79,7 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
 /// Reads the first certificate of a PEM file.
 pub(crate) fn read_certificate(path: &str) -> anyhow::Result<CertificateDer<'static>> {
     let pem = fs::read(path).with_context(|| format!("open {path}"))?;
-    let text = yaml::decode(&pem).unwrap_or_else(|_| String::from_utf8_lossy(&pem).into_owned());
+    let text = text::decode(&pem).unwrap_or_else(|_| String::from_utf8_lossy(&pem).into_owned());
     let certificate = CertificateDer::from_pem_slice(text.as_bytes());
     certificate.ok().with_context(|| format!("{path} contains no PEM certificate"))
 }

@@ -5,7 +5,7 @@ use std::io::{self, IsTerminal};
 use anyhow::ensure;
 use shared_api::auth::AuthMethod;
 use shared_api::server::ServerUntrusted;
-use shared_api::{paths, yaml};
+use shared_api::{paths, text};
 
 use super::{Arguments, New};
 use crate::client::{Accept, BearerToken, Credential, Renewal};
@@ -82,7 +82,7 @@ pub(super) async fn by_provider(
 async fn read_token(ctx: &Context, name: &str) -> anyhow::Result<BearerToken> {
     let text = match io::stdin().is_terminal() {
         true => ctx.ui.ask_secret(&format!("Bearer token for {name}: ")).await?,
-        false => yaml::decode(&ctx.ui.input_bytes().await?)?,
+        false => text::decode(&ctx.ui.input_bytes().await?)?,
     };
     BearerToken::parse(&text)
 }

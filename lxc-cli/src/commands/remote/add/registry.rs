@@ -4,7 +4,7 @@ use std::io::{self, IsTerminal};
 
 use anyhow::{Context as _, ensure};
 use shared_api::instances::application::PROTOCOL;
-use shared_api::yaml;
+use shared_api::text;
 
 use super::Arguments;
 use crate::context::Context;
@@ -53,7 +53,7 @@ async fn read_login(ctx: &Context, username: &str) -> anyhow::Result<Login> {
 
     let text = match io::stdin().is_terminal() {
         true => ctx.ui.ask_secret(&format!("Password or access token of {username}: ")).await?,
-        false => yaml::decode(&ctx.ui.input_bytes().await?).context("Invalid standard input")?,
+        false => text::decode(&ctx.ui.input_bytes().await?).context("Invalid standard input")?,
     };
     let password = text.trim_end_matches(['\r', '\n']);
     ensure!(!password.is_empty(), "The password is missing or empty");

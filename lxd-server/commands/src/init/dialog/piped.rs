@@ -6,6 +6,7 @@
 use super::console::end_of_input;
 use super::{Facts, Host, Terminal, join, run};
 use lxd_member::error::{Error, ErrorContext, Result};
+use shared_api::text::unmarked;
 use std::collections::VecDeque;
 use std::io;
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
@@ -133,7 +134,7 @@ impl Terminal for Rehearsal<'_> {
 
 /// Returns a line without surrounding spaces and a byte order mark.
 fn answer(line: &str) -> String {
-    line.trim_start_matches('\u{feff}').trim().to_owned()
+    unmarked(line).trim().to_owned()
 }
 
 #[cfg(test)]

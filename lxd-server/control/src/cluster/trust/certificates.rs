@@ -22,6 +22,7 @@ use shared_api::encoding;
 use shared_api::operations::Operation;
 use shared_api::paths;
 use shared_api::projects::DEFAULT;
+use shared_api::text::unmarked;
 use std::collections::BTreeSet;
 use x509_parser::prelude::{FromDer, X509Certificate};
 
@@ -284,7 +285,7 @@ fn object(entry: &Certificate) -> Object {
 
 /// Returns the DER of a certificate in PEM or base64.
 pub(crate) fn parse(text: &str) -> Result<Vec<u8>> {
-    let text = text.trim_start_matches('\u{feff}').trim();
+    let text = unmarked(text).trim();
     let der = match CertificateDer::from_pem_slice(text.as_bytes()) {
         Ok(der) => der.to_vec(),
         Err(_) => encoding::decode(text).map_err(|_| malformed())?,

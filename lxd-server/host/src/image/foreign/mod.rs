@@ -148,7 +148,7 @@ impl Contents {
 
 /// Returns the text of a file in UTF-8 or UTF-16.
 fn decode(name: &str, bytes: &[u8]) -> Result<String, Error> {
-    let text = shared_api::yaml::decode(bytes);
+    let text = shared_api::text::decode(bytes);
     text.map_err(|error| Error::InvalidArchive(format!("{name:?} is not a text: {error}")))
 }
 
