@@ -5,7 +5,6 @@ use super::children::{Child, Place};
 use super::floating::{self, Floating};
 use super::listeners::{self, apply_or_restore, check_reachable, find_network, overlap};
 use super::ovn::is_logical;
-use super::targets;
 use crate::model::edit::Edit;
 use base::id::MemberId;
 use futures::FutureExt;
@@ -86,9 +85,8 @@ impl Child for NetworkForward {
         let assignment = admit(ctx, network, &plan).await.map_err(failed)?;
         let created = ctx.db.write("create", |tx| {
             let stored = plan(tx)?;
-            targets::release_unused(tx, stored.network)?;
-            forwards::save(tx, &StoredForward { id, ..stored })?;
-            assignment.map_or(Ok(()), |first| floating_addresses::add(tx, first))?;
+            let new = StoredForward { id, ..stored };
+            listeners::store(tx, new.network, assignment, |tx| forwards::save(tx, &new))?;
             Ok(id)
         });
         let id = created.await?;
@@ -135,9 +133,7 @@ impl Child for NetworkForward {
             let new = plan(tx)?;
             let former = forwards::list(tx, new.network)?.into_iter().find(|one| one.id == new.id);
 
-            targets::release_unused(tx, new.network)?;
-            forwards::save(tx, &new)?;
-            assignment.map_or(Ok(()), |first| floating_addresses::add(tx, first))?;
+            listeners::store(tx, new.network, assignment, |tx| forwards::save(tx, &new))?;
             former.ok_or_else(not_found)
         });
         let former = changed.await?;

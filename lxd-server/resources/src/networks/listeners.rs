@@ -2,13 +2,14 @@
 
 use super::ovn::external::{self, External};
 use super::ovn::{self, is_logical};
-use super::{Networks, floating};
+use super::{Networks, floating, targets};
 use crate::everywhere::{ObjectKind, apply_everywhere};
 use base::failpoint::reached;
 use base::limits::{OVN_BACKENDS_MAX, OVN_TARGETS_MAX};
 use host::network::capabilities;
 use lxd_member::context::Context;
 use lxd_member::db::Tx;
+use lxd_member::db::tables::floating_addresses::{self, Assignment};
 use lxd_member::db::tables::members::{self, Member};
 use lxd_member::db::tables::objects::{Object, State};
 use lxd_member::error::{Error, Result};
@@ -16,6 +17,18 @@ use shared_api::address::Address;
 use shared_api::config::forward::ports as expand;
 use shared_api::config::ovn::family;
 use std::net::IpAddr;
+
+/// Stores a forward or load balancer of a network with `save`, and the first assignment of its floating address.
+pub(super) fn store(
+    tx: &mut Tx<'_>,
+    network: i64,
+    assignment: Option<Assignment>,
+    save: impl FnOnce(&mut Tx<'_>) -> Result<()>,
+) -> Result<()> {
+    targets::release_unused(tx, network)?;
+    save(tx)?;
+    assignment.map_or(Ok(()), |first| floating_addresses::add(tx, first))
+}
 
 /// Returns a network that can have `feature`, which is named in the error.
 pub(super) fn find_network(tx: &mut Tx<'_>, key: &str, feature: &str) -> Result<Object> {

@@ -5,7 +5,6 @@ use super::children::{Child, Place};
 use super::floating::{self, Floating};
 use super::listeners::{self, apply_or_restore, check_reachable, find_network, overlap};
 use super::ovn::is_logical;
-use super::targets;
 use crate::model::edit::Edit;
 use futures::FutureExt;
 use host::network::checked_ports;
@@ -96,9 +95,8 @@ impl Child for NetworkLoadBalancer {
         let assignment = admit(ctx, network, &plan).await.map_err(failed)?;
         let created = ctx.db.write("create", |tx| {
             let stored = plan(tx)?;
-            targets::release_unused(tx, stored.network)?;
-            balancers::save(tx, &StoredBalancer { id, ..stored })?;
-            assignment.map_or(Ok(()), |first| floating_addresses::add(tx, first))?;
+            let new = StoredBalancer { id, ..stored };
+            listeners::store(tx, new.network, assignment, |tx| balancers::save(tx, &new))?;
             Ok(id)
         });
         let id = created.await?;
@@ -132,9 +130,7 @@ impl Child for NetworkLoadBalancer {
             let new = plan(tx)?;
             let former = balancers::by_address(tx, &new.balancer.listen_address)?;
 
-            targets::release_unused(tx, new.network)?;
-            balancers::save(tx, &new)?;
-            assignment.map_or(Ok(()), |first| floating_addresses::add(tx, first))?;
+            listeners::store(tx, new.network, assignment, |tx| balancers::save(tx, &new))?;
             former.ok_or_else(not_found)
         });
         let former = changed.await?;
