@@ -4,7 +4,8 @@
 //! after it went down. Witnesses do not count, because they often have another source of power.
 
 use base::id::MemberId;
-use futures::future::join_all;
+use futures::FutureExt;
+use futures::future::{BoxFuture, join_all};
 use lxd_member::access::Caller;
 use lxd_member::context::Context;
 use lxd_member::db::tables::members::{self, Member};
@@ -14,8 +15,9 @@ use lxd_member::peers::lookup;
 use lxd_resources::networks::floating;
 use replicated_sqlite::leases::ExpiredFence;
 use shared_api::paths;
+use std::sync::Once;
 use std::time::{Duration, Instant};
-use tokio::time::sleep;
+use tokio::time::{self, sleep};
 
 /// Time from the fence of a member to its failover. Servers can take minutes to reach their boot loader.
 const PATIENCE: Duration = Duration::from_secs(300);
@@ -32,18 +34,29 @@ pub fn contacts(ctx: &Context) -> Vec<MemberId> {
 /// because they have no data.
 pub(super) async fn wait(ctx: &Context, fence: ExpiredFence, since: Instant) -> Result<()> {
     let node = MemberId::new(fence.node());
-    let mut is_recorded = false;
-    while since.elapsed() < PATIENCE {
-        let Some(member) = awaited(ctx, node).await? else { break };
-        if !std::mem::replace(&mut is_recorded, true) {
+    let recorded = Once::new();
+    let is_awaited = || async {
+        let Some(member) = awaited(ctx, node).await? else { return Ok(false) };
+        recorded.call_once(|| {
             let source = paths::cluster_member(&member.name);
             let entry = Entry::new("failover-postponed", source, &Caller::Daemon);
             ctx.events.record(entry.detail("all hosts have just started"));
-        }
+        });
 
         if let Err(error) = Box::pin(floating::fail_over(ctx, fence, false)).await {
             tracing::warn!("Floating addresses have not failed over: {}", error.chain());
         }
+        Ok(true)
+    };
+    postpone(since.into(), || is_awaited().boxed()).await
+}
+
+/// Waits until a member is no longer awaited, or the patience has ended.
+async fn postpone<'a>(
+    since: time::Instant,
+    is_awaited: impl Fn() -> BoxFuture<'a, Result<bool>>,
+) -> Result<()> {
+    while since.elapsed() < PATIENCE && is_awaited().await? {
         sleep(PAUSE).await;
     }
     Ok(())
@@ -63,4 +76,24 @@ async fn awaited(ctx: &Context, node: MemberId) -> Result<Option<Member>> {
     let answers = join_all(Vec::from_iter(others.iter().map(ask))).await;
     let is_heard = answers.into_iter().flatten().any(|heard| heard.contains(&node));
     Ok(hosts.into_iter().find(|host| host.id == node && !is_heard))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::future::ready;
+
+    #[tokio::test(start_paused = true)]
+    async fn the_wait_ends_when_the_member_returns_or_five_minutes_after_its_fence() {
+        for (attempt, returns, expected) in
+            [(0, 62, 65), (0, 9999, 300), (200, 9999, 300), (400, 9999, 400)]
+        {
+            let since = time::Instant::now();
+            time::advance(Duration::from_secs(attempt)).await;
+
+            let is_awaited = || ready(Ok(since.elapsed().as_secs() < returns)).boxed();
+            postpone(since, is_awaited).await.unwrap();
+            assert_eq!(since.elapsed().as_secs(), expected);
+        }
+    }
 }
