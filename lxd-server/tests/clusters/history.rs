@@ -223,6 +223,37 @@ fn the_history_of_a_project_follows_its_rename_and_never_passes_to_a_namesake() 
 }
 
 #[test]
+fn the_viewer_of_one_object_does_not_see_the_history_of_a_former_namesake() -> Outcome {
+    const PROFILE: &str = "/1.0/profiles/web";
+    let [one] = cluster()?;
+    for name in ["web", "next"] {
+        one.init(name, json!({}))?;
+    }
+    one.snapshot(WEB, "secret")?;
+    one.post(WEB, json!({"name": "former"}))?;
+    one.post("/1.0/instances/next", json!({"name": "web"}))?;
+    one.snapshot(WEB, "own")?;
+    one.post("/1.0/profiles", json!({"name": "web"}))?;
+    one.delete(PROFILE)?;
+    one.post("/1.0/profiles", json!({"name": "web"}))?;
+
+    let rights = [format!("instance {WEB} can_view"), format!("profile {PROFILE} can_view")];
+    let viewer = one.identity("guest", &[&rights[0], &rights[1]])?;
+    assert_eq!(
+        entries(&viewer, "/web"),
+        [
+            format!("root instance-renamed {WEB} []"),
+            format!("root instance-snapshot-created {WEB}/snapshots/own []"),
+            format!("root profile-created {PROFILE} []"),
+        ]
+    );
+
+    let of_all = one.identity("team", &["project /1.0/projects/default can_view_instances"])?;
+    assert_eq!(entries(&of_all, "secret").len(), 1);
+    Ok(())
+}
+
+#[test]
 fn only_operators_see_the_programs_and_files_of_accesses() -> Outcome {
     let [one] = cluster()?;
     one.init("web", json!({}))?;

@@ -2,11 +2,11 @@
 
 use futures::FutureExt;
 use futures::future::join_all;
-use lxd_member::access::Caller;
+use lxd_member::access::{Caller, Object, Tenures};
 use lxd_member::context::Context;
 use lxd_member::db::Changes;
 use lxd_member::db::tables::members::{self, State};
-use lxd_member::db::tables::projects;
+use lxd_member::db::tables::{instances, projects};
 use lxd_member::error::{ErrorContext, Result};
 use lxd_member::history::{self, ProjectIds, Record};
 use lxd_member::peers::lookup::{self, OtherMember};
@@ -59,12 +59,28 @@ pub async fn of_cluster(ctx: &Context, who: &Caller, wanted: Selection<'_>) -> R
         history::infer_projects(&mut records, ids);
     }
 
+    let project_of = |record: &Record| match record.project() {
+        Some(_) => record.project_id.and_then(|id| names.get(&id)).map(String::as_str),
+        None => Some(DEFAULT),
+    };
+    let mut tenures = Tenures::default();
+    if !who.sees_everything() {
+        // The entry of a creation may have expired, or be on a missing member.
+        for row in ctx.db.read_local(|tx| instances::list(tx, None)).await? {
+            let created = row.created.parse().unwrap_or_default();
+            tenures.add(Object::instance(&row.project, &row.name), created);
+        }
+        for record in &records {
+            if let Some(project) = project_of(record) {
+                tenures.observe(&record.change, project);
+            }
+        }
+    }
+
     let visible = records.into_iter().filter_map(|record| {
-        let project = match record.project() {
-            Some(_) => record.project_id.and_then(|id| names.get(&id)).map(String::as_str),
-            None => Some(DEFAULT),
-        };
-        Some(Record { change: who.view_of_entry(record.change, project)?, project_id: None })
+        let project = project_of(&record);
+        let change = who.view_of_entry(record.change, project, &tenures)?;
+        Some(Record { change, project_id: None })
     });
     let changes = select(visible.collect(), wanted).into_iter().map(|one| one.change).collect();
     Ok(History { changes, missing: missing.into_iter().map(|member| member.name).collect() })

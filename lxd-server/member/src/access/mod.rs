@@ -4,6 +4,7 @@ mod caller;
 mod permit;
 mod principal;
 mod rights;
+mod tenures;
 mod visibility;
 
 pub use caller::{Audience, Caller, ClientCaller, MemberCaller};
@@ -11,6 +12,7 @@ pub use permit::Permit;
 pub use principal::{Principal, Proof};
 pub use rights::{Grant, Rights};
 pub use shared_api::auth::{Action, EntityType, Object};
+pub use tenures::Tenures;
 
 use std::borrow::Cow;
 

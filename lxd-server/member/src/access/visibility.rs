@@ -12,6 +12,7 @@ use shared_api::operations::{Class, Operation};
 use shared_api::paths::BACKUP_TARGETS;
 use shared_api::projects::DEFAULT;
 
+use super::tenures::{Tenures, object_of};
 use super::{Action, Caller, Entity, EntityType, Object};
 
 /// The beginnings of the keys of instances and profiles that usually hold passwords.
@@ -121,18 +122,22 @@ impl Caller {
 
     /// Returns an entry of the history as the caller may see it, if at all. `project` is the present name of its
     /// project, or `None` if that no longer exists.
-    pub fn view_of_entry(&self, mut change: Change, project: Option<&str>) -> Option<Change> {
+    pub fn view_of_entry(
+        &self,
+        mut change: Change,
+        project: Option<&str>,
+        tenures: &Tenures,
+    ) -> Option<Change> {
         // The sender of a denied request can name any object, also in the project of another team.
         if (project.is_none() || change.action == REQUEST_DENIED) && !self.sees_everything() {
             return None;
         }
 
         let project = project.unwrap_or(DEFAULT);
-        let mut object = Object::containing(&change.source);
-        match object.kind {
-            EntityType::Project if !object.name.is_empty() => project.clone_into(&mut object.name),
-            kind if kind.is_in_project() => project.clone_into(&mut object.project),
-            _ => {}
+        let mut object = object_of(&change, project);
+        if tenures.is_former(&object, change.timestamp) {
+            // A permission never passes to a namesake, so only those for all such objects count.
+            object = Object::all(object.kind, &object.project);
         }
 
         let is_backup = self.sees_backup(&change.source, project);
