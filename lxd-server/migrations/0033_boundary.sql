@@ -13,6 +13,12 @@ CREATE TABLE networks_targets (
     PRIMARY KEY (network_id, address)
 ) STRICT, WITHOUT ROWID;
 
+-- The custom volumes that were imported or copied from another cluster, with the ids of their originals, or 0.
+CREATE TABLE storage_volumes_imports (
+    storage_volume_id INTEGER PRIMARY KEY REFERENCES storage_volumes (id) ON DELETE CASCADE,
+    original INTEGER NOT NULL
+) STRICT;
+
 -- Bridges with NAT stay open to hosts that route to them, unless they belong to a stack or only to restricted projects.
 WITH users (name, is_restricted) AS (
     SELECT value, project_id IN (SELECT project_id FROM projects_config

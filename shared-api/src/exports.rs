@@ -110,7 +110,8 @@ pub struct Index {
     /// The keys with the IP addresses of an instance. LXD would reject them in the configuration, and ignores this field.
     #[serde(skip_serializing_if = "Map::is_empty")]
     pub addresses: Map,
-    /// The ids of the custom volumes of an instance, by the names of its disks. LXD ignores this field.
+    /// The ids of the custom volumes of an instance by the names of its disks, or that of a custom volume by its name. LXD
+    /// ignores this field.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub volume_ids: BTreeMap<String, i64>,
     /// The disks whose volumes did not only belong to the instance, so that an import may share them again.

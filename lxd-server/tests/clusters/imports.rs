@@ -12,6 +12,12 @@ const UUID: &str = "a4abedf7-e0d9-4052-99b1-c3acbe91352e";
 
 /// Exports an instance or a volume with a new snapshot, and edits the configuration in the index.
 fn export(client: &Client, url: &str, edit: impl FnOnce(&mut Value)) -> Outcome<Bytes> {
+    client.snapshot(url, "snap0")?;
+    Ok(with_index(client, &client.export(url, "b")?, |index| edit(&mut index["config"])))
+}
+
+/// Edits the index of an export.
+pub(super) fn with_index(client: &Client, export: &Bytes, edit: impl FnOnce(&mut Value)) -> Bytes {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("export");
     let tar = |mode: &str| {
@@ -19,17 +25,16 @@ fn export(client: &Client, url: &str, edit: impl FnOnce(&mut Value)) -> Outcome<
         client.block_on(program.arg("backup").run()).unwrap();
     };
 
-    client.snapshot(url, "snap0")?;
-    fs::write(&file, client.export(url, "b")?).unwrap();
+    fs::write(&file, export).unwrap();
     tar("-xf");
 
     let path = dir.path().join("backup/index.yaml");
     let mut index: Value = shared_api::yaml::from_str(&fs::read_to_string(&path).unwrap()).unwrap();
-    edit(&mut index["config"]);
+    edit(&mut index);
     fs::write(&path, format!("{index:#}")).unwrap();
 
     tar("-cf");
-    Ok(fs::read(&file).unwrap().into())
+    fs::read(&file).unwrap().into()
 }
 
 #[test]
@@ -83,7 +88,8 @@ fn snapshots_follow_the_devices_and_profiles_of_an_import() -> Outcome {
     })?;
 
     // The snapshot keeps the option in which it has differed from the instance.
-    let devices = json!({"data": {"pool": "local", "path": "/other"}, "eth0": {"type": "none"}});
+    let data = json!({"pool": "local", "source": "data", "path": "/other"});
+    let devices = json!({"data": data, "eth0": {"type": "none"}});
     import(&one, "new", &file, json!({"devices": devices, "profiles": ["default"]}))?;
     one.put(NEW, json!({"restore": "snap0"}))?;
 

@@ -7,6 +7,7 @@ use host::instance::Ending;
 use shared_api::exports::Overrides;
 
 const DIFFERENT: &str = "has a different storage volume \"records\"";
+const UNKNOWN: &str = "is not known to be the original one; choose it or another one with --device";
 
 /// Returns two members that each have a volume `records`. The instance `db1` uses that of the first.
 fn prepare() -> Outcome<[Member; 2]> {
@@ -50,13 +51,61 @@ fn an_export_without_volumes_does_not_attach_the_data_of_others() -> Outcome {
     one.delete("/1.0/instances/db1")?;
     assert_eq!(import(&first, "db1", &file, json!({}))?, Value::Null);
 
-    // Without the original, the other volume may be its imported copy.
     one.delete("/1.0/instances/db1")?;
     first.delete(&format!("{LOCAL}/records"))?;
     rejected(import(&second, "db3", &file, json!({})), "belongs to another instance");
     one.delete("/1.0/instances/db2")?;
-    let warnings = import(&second, "db3", &file, json!({}))?.to_string();
-    assert!(warnings.contains("may not be the original one"), "{warnings}");
+    rejected(import(&second, "db3", &file, json!({})), UNKNOWN);
+
+    let other_pool = json!({"devices": {"data": {"pool": "other"}}});
+    second.post("/1.0/storage-pools/other/volumes/custom", json!({"name": "records"}))?;
+    rejected(import(&second, "db3", &file, other_pool), UNKNOWN);
+    Ok(())
+}
+
+#[test]
+fn an_imported_instance_gets_the_volume_that_was_imported_from_its_own() -> Outcome {
+    let [old, _two] = prepare()?;
+    let url = &format!("{LOCAL}/records");
+    let instance = old.download("/1.0/instances/db1/export?disk-volumes=root")?;
+    let own = old.on("node1").export(url, "own")?;
+    let unrelated = old.on("node2").export(url, "unrelated")?;
+
+    let [new] = cluster()?;
+    new.import(LOCAL, "records", &unrelated)?;
+    rejected(import(&new, "db1", &instance, json!({})), UNKNOWN);
+
+    new.delete(url)?;
+    new.import(LOCAL, "records", &own)?;
+    assert_eq!(import(&new, "db1", &instance, json!({}))?, Value::Null);
+    Ok(())
+}
+
+#[test]
+fn an_export_without_ids_only_gets_an_imported_volume_that_no_instance_has_had() -> Outcome {
+    let [one] = cluster()?;
+    let url = &format!("{LOCAL}/records");
+    one.post(LOCAL, json!({"name": "records"}))?;
+    one.init("db1", disk("records"))?;
+    let as_of_lxd = |index: &mut Value| index["volume_ids"] = json!({});
+    let instance = one.download("/1.0/instances/db1/export?disk-volumes=root")?;
+    let instance = imports::with_index(&one, &instance, as_of_lxd);
+    let volume = imports::with_index(&one, &one.export(url, "own")?, as_of_lxd);
+    one.delete("/1.0/instances/db1")?;
+    rejected(import(&one, "db1", &instance, json!({})), UNKNOWN);
+
+    for is_deleted in [true, false] {
+        one.delete(url)?;
+        one.import(LOCAL, "records", &volume)?;
+        let warnings = import(&one, "db1", &instance, json!({}))?.to_string();
+        assert!(warnings.contains("may not be the original one"), "{warnings}");
+
+        match is_deleted {
+            true => one.delete("/1.0/instances/db1")?,
+            false => one.patch("/1.0/instances/db1", json!({"devices": {"data": null}}))?,
+        };
+        rejected(import(&one, "db2", &instance, json!({})), UNKNOWN);
+    }
     Ok(())
 }
 

@@ -4,6 +4,7 @@ use super::list::{show, writable};
 use super::{
     addresses, admission, apply, dependencies, hardware, identities, lock_here, snapshots, task,
 };
+use crate::volumes::substitutes;
 use base::failpoint::reached;
 use lxd_member::access::Caller;
 use lxd_member::context::Context;
@@ -127,6 +128,7 @@ async fn change(
         let changed = checked(tx, place.who, &present, change(&writable), platform.as_ref())?;
         if present.devices != changed.devices {
             targets::keep(tx, &present)?;
+            substitutes::release(tx, &present, &changed.devices)?;
         }
         store(tx, device_id, &changed.row)?;
         identities::update_cloud_init_id(tx, changed.row.id, &present)?;

@@ -5,6 +5,7 @@ use super::{abandon, apply, lock_named, outages, task};
 use crate::data::delete::delete_volumes;
 use crate::data::exports;
 use crate::replicas::retention;
+use crate::volumes::substitutes;
 use base::failpoint::reached;
 use base::id::InstanceId;
 use host::storage::volumes::Volume;
@@ -26,6 +27,7 @@ use lxd_resources::model::names::instance_url;
 use lxd_resources::model::protect;
 use lxd_resources::networks::targets;
 use serde::{Deserialize, Serialize};
+use shared_api::config::Devices;
 use shared_api::operations::Operation;
 use std::fs;
 use std::io::ErrorKind;
@@ -124,6 +126,7 @@ pub(super) async fn delete_locked(ctx: &Context, row: &Instance) -> Result<()> {
                 }
                 let present = expand::by_id(tx, row.id)?;
                 targets::keep(tx, &present)?;
+                substitutes::release(tx, &present, &Devices::new())?;
                 protect::bequeath(tx, row.id, |tx| {
                     instances::set_state(tx, row.id, State::Deleting)
                 })

@@ -16,6 +16,7 @@ use lxd_member::db::Tx;
 use lxd_member::db::tables::instances::State;
 use lxd_member::db::tables::projects;
 use lxd_member::db::tables::snapshots::{self, SavedVolume, Snapshot};
+use lxd_member::db::tables::volume_imports::{self, Import};
 use lxd_member::db::tables::volumes::{self as table, Kind, Volume};
 use lxd_member::error::{Error, Result};
 use lxd_member::history::Entry;
@@ -64,6 +65,8 @@ pub(super) enum Origin {
         data: Foreign,
         parts: Vec<Part>,
         snapshots: Vec<Snapshot<SavedVolume>>,
+        /// The id of the volume whose data it is, if the source names that.
+        original: Option<VolumeId>,
     },
 }
 
@@ -360,6 +363,11 @@ impl Origin {
             Self::Backup { snapshots, .. } => snapshots,
         };
         snapshots.iter().try_for_each(|snapshot| snapshots::insert(tx, snapshot))?;
+        if let Self::Backup { data, original, .. } = self
+            && !data.is_from_target()
+        {
+            volume_imports::insert(tx, id, Import { original: *original })?;
+        }
         if let Self::Copy(original) = self
             && original.is_moving()
         {

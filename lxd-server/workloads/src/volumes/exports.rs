@@ -10,7 +10,7 @@ use crate::data::foreign::{Foreign, Upload};
 use crate::data::snapshot_names;
 use crate::data::streamed_exports::{self, Destination, Export};
 use crate::data::transfer::{LocalVolume, parts, read_volumes};
-use base::id::{SnapshotId, TemporaryId};
+use base::id::{SnapshotId, TemporaryId, VolumeId};
 use host::export::{CUSTOM, Contents};
 use host::path::Directory;
 use host::storage::volumes::{HostIds, Part};
@@ -210,7 +210,8 @@ pub(super) async fn plan(
         Draft::new(ctx, new, volume.config, volume.description, &volume.content_type).await?;
 
     let (parts, snapshots) = contents(index, &draft.row(ctx.node.id()))?;
-    Ok((draft, Origin::Backup { data, parts, snapshots }))
+    let original = index.volume_ids.get(&index.name).copied().map(VolumeId::new);
+    Ok((draft, Origin::Backup { data, parts, snapshots, original }))
 }
 
 /// Returns the parts of a backup and its snapshots, as those of a volume of this member.
@@ -311,6 +312,7 @@ pub(crate) async fn index(ctx: &Context, volume: &Volume, has_snapshots: bool) -
         snapshots,
         kind: CUSTOM.to_owned(),
         config: Some(config),
+        volume_ids: [(volume.name.clone(), volume.id.get())].into(),
         ..Index::default()
     })
 }

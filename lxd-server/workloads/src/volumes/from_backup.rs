@@ -37,7 +37,7 @@ pub async fn create(
     let draft = Draft::new(ctx, subject, config, description, &saved.content_type).await?;
     let draft = Draft { id, ..draft };
     let data = Foreign::Download(Box::new(files));
-    let origin = Origin::Backup { data, parts: Vec::new(), snapshots: Vec::new() };
+    let origin = Origin::Backup { data, parts: Vec::new(), snapshots: Vec::new(), original: None };
     Box::pin(build(ctx, &draft, &origin)).await?;
     announce(ctx, subject.who, &draft, &ctx.events.location());
     Ok(())

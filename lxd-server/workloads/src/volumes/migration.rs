@@ -156,7 +156,7 @@ async fn create(
     create::check(&row)?;
     let (parts, snapshots) = exports::contents(&offer.index, &row)?;
     let data = Foreign::Server(OfferedVolume::of(link));
-    let origin = Origin::Backup { data, parts, snapshots };
+    let origin = Origin::Backup { data, parts, snapshots, original: Some(offer.id) };
     build(ctx, &draft, &origin).await?;
     announce(ctx, who, &draft, &ctx.events.location());
     Ok(())

@@ -1,14 +1,16 @@
 //! Custom volumes that an instance or its copy would use at a new place only because they have the same names.
 
+use super::devices_of;
 use base::id::{MemberId, VolumeId};
 use lxd_member::db::Tx;
 use lxd_member::db::tables::instances::State;
+use lxd_member::db::tables::volume_imports::{self, Import};
 use lxd_member::db::tables::volumes::{self as table, Volume};
 use lxd_member::error::{Error, Result};
 use lxd_member::operations::{Notes, Progress};
 use lxd_resources::model::expand::Expanded;
 use lxd_resources::model::volume_users::{find as attached, users_of};
-use shared_api::config::{Devices, device};
+use shared_api::config::{Devices, device, disk_source};
 use shared_api::exports::Index;
 use shared_api::volumes::REPLACES;
 
@@ -18,6 +20,16 @@ pub struct Destination<'a> {
     pub node: MemberId,
     pub project: &'a str,
     pub devices: &'a Devices,
+}
+
+/// The relation of an existing volume to the one that an exported instance had.
+enum Identity {
+    /// It is that volume, or was imported from it.
+    Same,
+    Different,
+    /// It was imported, and no instance has left data in it since. One of the exports has no id.
+    Imported,
+    Unknown,
 }
 
 impl<'a> Destination<'a> {
@@ -52,11 +64,11 @@ pub(crate) fn accept_unused(
     Ok(all)
 }
 
-/// Returns the volumes that an exported instance attaches although they may not be its former ones. Moves and imports give
-/// a volume a new id, so only an original that still exists proves that a volume is a different one.
+/// Returns the volumes that an exported instance attaches although no id proves that they are its former ones. These are
+/// read-only, or were imported for it as far as an export of LXD can show.
 ///
 /// # Errors
-/// Conflict if a volume is a different one, or if the instance has not shared it and another one uses it now.
+/// Conflict for any other volume without such a proof, or if the instance has not shared a volume and another one uses it.
 pub(crate) fn find_imported(
     tx: &mut Tx<'_>,
     index: &Index,
@@ -72,32 +84,47 @@ pub(crate) fn find_imported(
         let Some(volume) = attached(tx, to.node, to.project, pool, name)? else { continue };
         let saved =
             device::volumes(&disks).find(|(_, used, source)| *used == pool && *source == name);
-        let Some((saved, _, _)) = saved else { continue };
-
-        let former = match index.volume_ids.get(saved) {
-            Some(id) => table::by_id(tx, VolumeId::new(*id))?,
-            None => None,
+        // The client may have chosen another pool for the disk.
+        let is_unchanged = disks.get(disk).and_then(disk_source::volume) == Some(name);
+        let Some(saved) = saved.map(|(saved, ..)| saved).or(is_unchanged.then_some(disk)) else {
+            continue;
         };
-        let former = former.filter(|former| former.state == State::Ready);
+
+        let original = index.volume_ids.get(saved).copied().map(VolumeId::new);
         let may_share =
             volume.is_iso || volume.is_shared || index.shared_disks.iter().any(|one| one == saved);
 
-        let problem = match &former {
-            Some(former) if !stands_for(&volume, former) => "is not the original one",
+        let problem = match identify(tx, &volume, original)? {
+            Identity::Different => "is not the original one",
             _ if !may_share && is_used(tx, &volume)? => "belongs to another instance",
-            Some(_) => continue,
-            None => {
+            Identity::Same => continue,
+            Identity::Unknown if !volume.is_iso => "is not known to be the original one",
+            Identity::Unknown | Identity::Imported => {
                 all.push(volume);
                 continue;
             }
         };
         return Err(Error::conflict(format_args!(
-            "Storage volume \"{name}\" of project \"{}\" on member \"{}\" {problem}; choose a volume with \
-             --device {disk},source=VOLUME, or none with --device {disk},type=none",
+            "Storage volume \"{name}\" of project \"{}\" on member \"{}\" {problem}; choose it or another \
+             one with --device {disk},source=VOLUME, or none with --device {disk},type=none",
             volume.project, volume.member
         )));
     }
     Ok(all)
+}
+
+/// Records that an instance gives up its volumes that are not in the `remaining` devices. They may have its data, so
+/// imported instances no longer get them by name.
+pub(crate) fn release(tx: &mut Tx<'_>, present: &Expanded, remaining: &Devices) -> Result<()> {
+    let row = &present.row;
+    for (_, pool, name) in device::volumes(&present.devices) {
+        if devices_of(remaining, pool, name).is_empty()
+            && let Some(volume) = attached(tx, row.node, &row.project, pool, name)?
+        {
+            volume_imports::delete(tx, volume.id)?;
+        }
+    }
+    Ok(())
 }
 
 /// Returns the warning about a volume of which only the name is known to be that of the original.
@@ -129,6 +156,25 @@ fn find(tx: &mut Tx<'_>, present: &Expanded, to: Destination<'_>) -> Result<Vec<
         }
     }
     Ok(all)
+}
+
+/// Compares a volume with the `original` one, if an export has the id of that.
+fn identify(tx: &mut Tx<'_>, volume: &Volume, original: Option<VolumeId>) -> Result<Identity> {
+    let import = volume_imports::get(tx, volume.id)?;
+    if original.is_some() && import == Some(Import { original }) {
+        return Ok(Identity::Same);
+    }
+
+    let former = original.map(|id| table::by_id(tx, id)).transpose()?.flatten();
+    Ok(match (former.filter(|former| former.state == State::Ready), import) {
+        (Some(former), _) if stands_for(volume, &former) => Identity::Same,
+        (Some(_), _) => Identity::Different,
+        (None, Some(import)) if import.original.is_none() || original.is_none() => {
+            Identity::Imported
+        }
+        // A move between the two exports has given the same volume another id.
+        (None, _) => Identity::Unknown,
+    })
 }
 
 fn stands_for(volume: &Volume, former: &Volume) -> bool {

@@ -59,6 +59,7 @@ pub mod requests;
 pub mod scope;
 pub mod snapshots;
 pub mod tokens;
+pub mod volume_imports;
 pub mod volumes;
 pub mod warnings;
 pub mod zones;

@@ -211,6 +211,7 @@ pub fn supersede(tx: &mut Tx<'_>, original: VolumeId, copy: VolumeId) -> Result<
     super::backup_heirs::follow_move(tx, original, copy)?;
     super::permissions::follow(tx, original, copy)?;
     super::replicas::follow(tx, original, copy)?;
+    super::volume_imports::follow(tx, original, copy)?;
     super::failovers::follow(tx, original, copy)
 }
 

@@ -130,8 +130,6 @@ impl Order {
         let found = &super::from_backup::read_complete(ctx, id).await?;
         let pool = available_pool(ctx, found).await?;
         let mut index = index(ctx, found, &pool.driver, self.instance_only).await?;
-        let ids = ctx.db.read_local(|tx| links::volumes::identify(tx, found)).await?;
-        index.volume_ids = ids.into_iter().map(|(disk, id)| (disk, id.get())).collect();
         let disks = self.choose(ctx, progress, found).await?;
 
         let mut objects = Vec::from_iter(disks.iter().map(|disk| volume_lock(disk.volume.id)));
@@ -263,12 +261,14 @@ pub async fn index(
     let kind = row.kind.to_string();
     let name_of = row.name.clone();
     let shared_disks = ctx.db.read_local(|tx| shared_disks(tx, found)).await?;
+    let ids = ctx.db.read_local(|tx| links::volumes::identify(tx, found)).await?;
     Ok(Index {
         name: row.name.clone(),
         backend: driver.to_owned(),
         pool: row.pool.clone(),
         addresses,
         shared_disks,
+        volume_ids: ids.into_iter().map(|(disk, id)| (disk, id.get())).collect(),
         disk_bytes: disk_length(&on_host.volume),
         kind: kind.clone(),
         config: Some(Config {
