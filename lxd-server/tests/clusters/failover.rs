@@ -68,12 +68,18 @@ fn a_replica_starts_and_the_former_owner_delivers_its_newer_data() -> Outcome {
     assert_eq!(two.snapshots(WEB)?, ["late", "late-lost", &lost, "replicated"]);
     assert_eq!(two.read(&format!("local/containers-snapshots/web/{lost}/rootfs")), "new");
     assert_eq!(two.read(&format!("local/custom-snapshots/default_data/{lost}")), "new");
+    let listed =
+        &two.get(&format!("{WEB}/snapshots/{lost}"))?["config"]["volatile.attached_volumes"];
+    assert_eq!(*listed, json!({"data": lost}).to_string());
     wait_until_eq(|| one.stored(), "local/containers/plain");
     wait_until_eq(|| one.places(), "idle Stopped node3, plain Running node1, web Running node2");
     assert_eq!(two.snapshots("/1.0/instances/idle")?, [""; 0]);
     assert_eq!(one.containers.take_calls(), ["start plain"]);
     let failed_over = format!("cluster instance-failed-over {WEB} [from node1 to node2]");
     assert!(history::entries(&two, "failed-over").contains(&failed_over));
+
+    attached_snapshots::restore_all(&two, WEB, &lost)?;
+    assert_eq!([two.read(ROOT), two.read(FILES)], ["new", "new"]);
     Ok(())
 }
 

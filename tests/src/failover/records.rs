@@ -116,9 +116,9 @@ pub fn pull(host: &Host, path: &str) -> Result<Vec<Record>> {
     parse(&host.lxc(&["file", "pull", path, "-"])?)
 }
 
-/// Returns the records in a snapshot, by the commands that the manual recommends.
+/// Returns the records in the root disk of a snapshot.
 pub fn rescue(host: &Host, instance: &str, snapshot: &str) -> Result<Vec<Record>> {
-    host.lxc(&["copy", &format!("{instance}/{snapshot}"), "rescue"])?;
+    host.lxc(&["copy", &format!("{instance}/{snapshot}"), "rescue", "--disk-volumes", "root"])?;
     let records = pull(host, &format!("rescue{FILE}"))?;
     host.lxc(&["delete", "rescue"])?;
     Ok(records)

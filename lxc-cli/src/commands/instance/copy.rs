@@ -82,6 +82,10 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
         if copy.name.is_empty() { name.split('/').next().unwrap_or(name) } else { &copy.name };
     let disk_volumes_mode = match arguments.disk_volumes.as_deref() {
         None if arguments.refresh => ask(ctx, (&client, name), (&target, new), is_remote).await?,
+        // Without a mode, a volume that the snapshot lacks would be copied with its present contents.
+        None if name.contains('/') && !is_remote => {
+            disk_volumes::all_if_supported(&target, extensions::COPY_VOLUMES).await?
+        }
         flag => disk_volumes::mode(&target, flag, extensions::COPY_VOLUMES).await?,
     };
     let (original, kind, is_running) = read(&client, name).await?;

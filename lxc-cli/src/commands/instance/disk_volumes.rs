@@ -34,10 +34,15 @@ pub(super) async fn mode(
 
 /// Like [`mode`], for a snapshot. Without the flag, it has the volumes of its instance if the server supports that.
 pub(super) async fn snapshot_mode(client: &Client, flag: Option<&str>) -> anyhow::Result<String> {
-    if flag.is_none() && client.supports(extensions::MULTI_VOLUME).await? {
-        return Ok(ALL_EXCLUSIVE.to_owned());
+    match flag {
+        None => all_if_supported(client, extensions::MULTI_VOLUME).await,
+        flag => mode(client, flag, extensions::MULTI_VOLUME).await,
     }
-    mode(client, flag, extensions::MULTI_VOLUME).await
+}
+
+/// Returns the value that includes the volumes of an instance, or an empty one if the server lacks the `extension`.
+pub(super) async fn all_if_supported(client: &Client, extension: &str) -> anyhow::Result<String> {
+    Ok(if client.supports(extension).await? { ALL_EXCLUSIVE } else { "" }.to_owned())
 }
 
 /// Lets the user choose whether a command, such as `restore`, overwrites some volumes. Returns the value for a request.

@@ -227,7 +227,7 @@ impl CopiedVolumes {
             }
             // The disks of a machine can form one file system.
             if wanted.volumes.is_some() || original.is_block {
-                return Err(not_included(taken, &original));
+                return Err(not_included(taken, disk));
             }
             self.warnings.push(format!(
                 "The copy has the present contents of the storage volume \"{}\", because the snapshot does not include it",
@@ -348,9 +348,10 @@ fn is_vacant(tx: &mut Tx<'_>, draft: &Draft, node: MemberId, volume: &Volume) ->
     Ok(users_of(tx, found.id)?.iter().all(|user| user.instance.is_none()))
 }
 
-fn not_included(taken: &Snapshot, volume: &Volume) -> Error {
+fn not_included(taken: &Snapshot, Disk { name, volume, .. }: &Disk) -> Error {
     Error::invalid(format_args!(
-        "Snapshot \"{}\" does not include the storage volume \"{}\"; copy it with --disk-volumes {ROOT_ONLY}",
+        "Snapshot \"{}\" does not include the storage volume \"{}\"; leave it out with --device {name},type=none, \
+         choose another one with --device {name},source=VOLUME, or copy with --disk-volumes {ROOT_ONLY}",
         taken.name, volume.name
     ))
 }

@@ -42,6 +42,7 @@ pub use list::{get, list, state, url};
 pub use lxd_resources::model::volume_users::find as attached;
 pub(crate) use migration::OfferedRefresh;
 pub use migration::offer;
+pub use parts::list_delivered;
 pub use relocate::{EndMove, relocate};
 pub use snapshots::{
     create_snapshot, delete_snapshot, follow_schedule, get_snapshot, list_snapshots,

@@ -3,13 +3,13 @@
 //! A part has the creation time of that snapshot. Unlike its id and its name, the time survives moves, copies and renames.
 
 use super::data::quota;
-use super::exclusive::Disk;
+use super::exclusive::{Disk, disks_of};
 use super::snapshots::{self, Taken};
 use super::{object, pool};
 use crate::data::dates::time;
 use crate::data::snapshot_names::{self, used_names};
 use crate::data::snapshots::Contents;
-use base::id::SnapshotId;
+use base::id::{InstanceId, SnapshotId};
 use host::storage;
 use host::storage::volumes::{Origin, check_snapshot_size, require_room};
 use lxd_member::access::{Action, Caller, authorize};
@@ -21,8 +21,9 @@ use lxd_member::db::tables::volumes::{self, Volume};
 use lxd_member::error::{ErrorContext, Result};
 use lxd_member::jobs::Object;
 use lxd_resources::model::errors::host_error;
-use lxd_resources::model::expand::Expanded;
+use lxd_resources::model::expand::{self, Expanded};
 use lxd_resources::model::locks::volume_lock;
+use lxd_resources::model::placement::Together;
 use lxd_resources::model::volume_users;
 use shared_api::config::instance::ATTACHED_VOLUMES;
 use shared_api::config::{Map, device};
@@ -144,4 +145,26 @@ pub(crate) fn of(tx: &mut Tx<'_>, instance: &Expanded, whole: &Snapshot) -> Resu
         }
     }
     Ok(all)
+}
+
+/// Lets the snapshot of an instance from the time `created` list the parts that have arrived apart from it. After a
+/// failover, the former owner delivers each volume separately, and only if it has newer data.
+pub fn list_delivered(tx: &mut Tx<'_>, instance: InstanceId, created: &str) -> Result<()> {
+    let all: Vec<Snapshot> = table::of_instance(tx, instance)?;
+    let Some(mut whole) = all.into_iter().find(|one| time(&one.created) == time(created)) else {
+        return Ok(());
+    };
+    let present = expand::by_id(tx, instance)?;
+    let group = Together::of(tx, &present)?;
+    let taken = expand::expand_all(tx, vec![whole.saved.applied_to(&present.row)])?.remove(0);
+
+    let mut list = listed(&whole.saved);
+    for disk in disks_of(tx, &taken, &group)?.into_iter().filter(|one| one.is_part_of(instance)) {
+        if let Some(part) = Part::find(tx, &disk.volume, &whole)? {
+            list.entry(disk.name).or_insert(part.snapshot.name);
+        }
+    }
+
+    set_listed(&mut whole.saved, &list)?;
+    table::set_saved(tx, whole.id, &whole.saved)
 }

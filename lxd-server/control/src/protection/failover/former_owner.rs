@@ -30,6 +30,7 @@ use lxd_workloads::instances::forget_container;
 use lxd_workloads::replicas::scope::replicated;
 use lxd_workloads::replicas::sender::Sender;
 use lxd_workloads::replicas::{holder, pool, retention, store, store_error};
+use lxd_workloads::volumes::list_delivered;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use shared_api::paths;
@@ -126,7 +127,8 @@ pub async fn accept_delivery(ctx: &Context, delivery: Delivery) -> Result<()> {
                 if is_incomplete {
                     failovers::note_missing_attributes(tx, id)?;
                 }
-                snapshots::insert_on(tx, &snapshot, node)
+                snapshots::insert_on(tx, &snapshot, node)?;
+                list_delivered(tx, instance, &snapshot.created)
             });
             inserted.await?;
         }
