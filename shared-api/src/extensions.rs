@@ -67,6 +67,9 @@ pub const EXPORT_VOLUMES: &str = "instance_export_disk_volumes";
 /// The field `restore_dry_run`. LXD does not have it.
 pub const RESTORE_DRY_RUN: &str = "instance_restore_dry_run";
 
+/// Rebuilds can be checked while their instances still run.
+pub const REBUILD_CHECK: &str = "instance_rebuild_check";
+
 /// Invitations, passwords and one-time codes. LXD does not have them.
 pub const PASSWORDS: &str = "auth_passwords";
 
@@ -429,4 +432,5 @@ pub const ALL: &[&str] = &[
     PROJECT_BOUNDARY,
     EXPORT_VOLUMES,
     RESTORE_DRY_RUN,
+    REBUILD_CHECK,
 ];

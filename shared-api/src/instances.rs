@@ -165,10 +165,10 @@ pub struct InstanceRebuildCheckPost {
 pub struct PlannedRebuild {
     /// The name of the instance.
     pub name: String,
-    /// The fingerprint of a stored image.
-    pub fingerprint: String,
-    /// The instance after the change.
-    pub instance: InstancePut,
+    /// The source of the rebuild. An image of another server is downloaded.
+    pub source: InstanceSource,
+    /// The instance after the change, if one follows.
+    pub instance: Option<InstancePut>,
 }
 
 /// The origin of a new instance.

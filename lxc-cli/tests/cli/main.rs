@@ -1,6 +1,7 @@
 //! Tests that run `lxc` against a stub of the daemon.
 
 mod backup;
+mod choices;
 mod completion;
 mod exec;
 mod exports;

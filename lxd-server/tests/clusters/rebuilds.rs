@@ -103,3 +103,24 @@ fn a_failover_to_files_from_before_a_rebuild_records_their_image() -> Outcome {
     assert_eq!(two.key("web", "volatile.base_image")?, image);
     Ok(())
 }
+
+#[test]
+fn the_check_of_a_rebuild_takes_its_source_and_leaves_the_instance_running() -> Outcome {
+    let [one] = cluster()?;
+    one.launch("web", json!({}))?;
+    one.write(FILES, "old");
+    let check = |source: Value| {
+        let request = json!({"rebuilds": [{"name": "web", "source": source}]});
+        one.post(&format!("{WEB}/rebuild-check"), request)
+    };
+
+    check(json!({"type": "image", "alias": IMAGE}))?;
+    check(json!({"type": "none"}))?;
+    rejected(check(json!({"type": "image", "alias": "none"})), "Image alias not found");
+    rejected(check(json!({"type": "copy", "source": "web"})), "must have the type");
+
+    assert_eq!(one.places(), "web Running node1");
+    assert_eq!(one.read(FILES), "old");
+    assert_eq!(one.snapshots(WEB)?, [""; 0]);
+    Ok(())
+}

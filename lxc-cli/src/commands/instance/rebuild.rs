@@ -1,10 +1,14 @@
 //! `lxc rebuild`
 
-use anyhow::{anyhow, bail, ensure};
+use anyhow::{Context as _, anyhow, bail, ensure};
 use reqwest::Method;
 use shared_api::config::setting::instance::SECURITY_PROTECTION_DELETE;
 use shared_api::config::{Effective, start_protection};
-use shared_api::instances::{Instance, InstanceRebuildPost, InstanceSource, InstanceStatePut};
+use shared_api::extensions::REBUILD_CHECK;
+use shared_api::instances::{
+    Instance, InstanceRebuildCheckPost, InstanceRebuildPost, InstanceSource, InstanceStatePut,
+    PlannedRebuild,
+};
 use shared_api::operations::StatusCode;
 use shared_api::paths;
 
@@ -46,13 +50,16 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
     let resource = ctx.resource(instance)?;
     let client = ctx.client(&resource)?.with_project(arguments.target_project.clone());
     let name = resource.name_of("instance")?;
-    let source = match &image {
-        Some(image) if arguments.target_project.is_some() => {
-            source::find_for_project(ctx, image, &client, &resource.remote).await?.source
-        }
-        Some(image) => source::find(ctx, image, &client, &resource.remote).await?.source,
-        None => InstanceSource { kind: "none".to_owned(), ..InstanceSource::default() },
+    let find_source = async || {
+        anyhow::Ok(match &image {
+            Some(image) if arguments.target_project.is_some() => {
+                source::find_for_project(ctx, image, &client, &resource.remote).await?.source
+            }
+            Some(image) => source::find(ctx, image, &client, &resource.remote).await?.source,
+            None => InstanceSource { kind: "none".to_owned(), ..InstanceSource::default() },
+        })
     };
+    let source = find_source().await?;
     let found: Instance = client.get(&client.in_project(&paths::instance(name), &[])).await?;
     let is_running = found.status_code != StatusCode::Stopped;
     if is_running {
@@ -68,6 +75,11 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
             SECURITY_PROTECTION_DELETE.name
         );
         start_protection::check_restart(&found.expanded_config)?;
+        if client.supports(REBUILD_CHECK).await? {
+            // The secret of a private image only works for one request.
+            check(&client, name, find_source().await?).await?;
+        }
+
         act(&client, name, "stop")
             .await
             .map_err(|error| anyhow!("Stopping the instance failed: {error}"))?;
@@ -80,6 +92,15 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
         return rebuilt.and(started.map_err(|error| with_log_hint(error, instance)));
     }
     rebuilt.map(drop)
+}
+
+/// Lets the server try the rebuild while the instance still runs.
+async fn check(client: &Client, name: &str, source: InstanceSource) -> anyhow::Result<()> {
+    let rebuilds = vec![PlannedRebuild { name: name.to_owned(), source, instance: None }];
+    let path = client.in_project(&paths::instance_rebuild_check(name), &[]);
+
+    let checked = client.run(Method::POST, &path, &InstanceRebuildCheckPost { rebuilds }).await;
+    checked.map(drop).context("The instance was not stopped")
 }
 
 async fn act(client: &Client, name: &str, action: &str) -> anyhow::Result<()> {

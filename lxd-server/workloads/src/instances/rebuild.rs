@@ -23,6 +23,7 @@ use lxd_member::db::tables::{failovers, replicas};
 use lxd_member::error::{Error, ErrorContext, Result};
 use lxd_member::history::Entry;
 use lxd_member::jobs::{Finish, Job, Outcome};
+use lxd_member::operations::Progress;
 use lxd_member::volume_names::instance_volume;
 use lxd_resources::images::{self, Selector};
 use lxd_resources::model::delete_protection;
@@ -49,12 +50,7 @@ pub async fn rebuild(
     name: &str,
     source: &InstanceSource,
 ) -> Result<Operation> {
-    if !matches!(source.kind.as_str(), "image" | "none") {
-        return Err(Error::invalid(
-            "The source of a rebuild must have the type \"image\" or \"none\"",
-        ));
-    }
-    let origin = RequestedOrigin::parse(source, &place)?;
+    let origin = parse_source(source, &place)?;
     let found = ctx.db.read(|tx| expand::find(tx, place.project, name)).await?;
     check(ctx, &found)?;
     let task = task("Rebuilding instance", place.project, name);
@@ -62,17 +58,35 @@ pub async fn rebuild(
     let operations = ctx.operations.clone();
     let ctx = ctx.clone();
     operations.spawn(task, move |progress| async move {
-        let image =
-            origin.fetch_image(&ctx, &found.row.project, Some(found.row.kind), &progress).await?;
-        if let Some(fingerprint) = &image {
-            authorize(
-                &who,
-                Action::ViewSecrets,
-                &Object::new(EntityType::Image, &found.row.project, fingerprint),
-            )?;
-        }
+        let image = fetch_image(&ctx, &who, &origin, &found.row, &progress).await?;
         replace(&ctx, &who, &found.row, image.as_deref()).await
     })
+}
+
+/// Returns the origin of the new files.
+pub(super) fn parse_source(source: &InstanceSource, place: &Place<'_>) -> Result<RequestedOrigin> {
+    if !matches!(source.kind.as_str(), "image" | "none") {
+        return Err(Error::invalid(
+            "The source of a rebuild must have the type \"image\" or \"none\"",
+        ));
+    }
+    RequestedOrigin::parse(source, place)
+}
+
+/// Brings the image of an origin to this member, and returns its fingerprint if the client may use it.
+pub(super) async fn fetch_image(
+    ctx: &Context,
+    who: &Caller,
+    origin: &RequestedOrigin,
+    row: &Instance,
+    progress: &Progress,
+) -> Result<Option<String>> {
+    let image = origin.fetch_image(ctx, &row.project, Some(row.kind), progress).await?;
+    if let Some(fingerprint) = &image {
+        let image = Object::new(EntityType::Image, &row.project, fingerprint);
+        authorize(who, Action::ViewSecrets, &image)?;
+    }
+    Ok(image)
 }
 
 fn check(ctx: &Context, found: &Expanded) -> Result<()> {

@@ -7,14 +7,13 @@ use super::origin::RequestedOrigin;
 use super::{admission, change, lock_all_named, rebuild, task};
 use futures::FutureExt;
 use host::instance::{Listener, listeners};
-use lxd_member::access::{Action, Caller, EntityType, Object, authorize};
+use lxd_member::access::{Action, Caller, Object, authorize};
 use lxd_member::context::Context;
 use lxd_member::db::Tx;
 use lxd_member::db::tables::preceding;
 use lxd_member::error::{Error, Result};
 use lxd_member::jobs::Job;
 use lxd_member::operations::Progress;
-use lxd_resources::images::Selector;
 use lxd_resources::model::delete_protection;
 use lxd_resources::model::expand::{self, Expanded};
 use lxd_resources::model::locks::data_lock;
@@ -30,7 +29,7 @@ use std::collections::BTreeSet;
 struct Step {
     present: Expanded,
     changed: Expanded,
-    fingerprint: String,
+    origin: RequestedOrigin,
 }
 
 /// Checks rebuilds on the member of the instance `name`, and the changes that follow them. Their images are unpacked.
@@ -46,15 +45,16 @@ pub async fn check_rebuilds(
     let who = place.who.clone();
     let own = ctx.clone();
     ctx.operations.spawn(task, move |progress| async move {
+        let mut images = Vec::new();
         for step in &steps {
             let checked = step.check(&own, &who, &progress).boxed().await;
-            checked.map_err(|error| step.blame(error))?;
+            images.push(checked.map_err(|error| step.blame(error))?);
         }
 
         let rows = Vec::from_iter(steps.iter().map(|step| step.present.row.clone()));
         let _locked = lock_all_named(&own, &rows).await?;
         let objects = Vec::from_iter(rows.iter().map(|row| data_lock(row.id.volume())));
-        let trial = async |job: &mut Job| try_files(&own, job, &steps).boxed().await;
+        let trial = async |job: &mut Job| try_files(&own, job, &steps, &images).boxed().await;
         own.jobs.run(&own, "Checking rebuilds", objects, trial).await
     })
 }
@@ -72,7 +72,7 @@ fn plan(
 
     let mut names = BTreeSet::new();
     let mut steps = Vec::new();
-    for PlannedRebuild { name, fingerprint, instance } in rebuilds {
+    for PlannedRebuild { name, source, instance } in rebuilds {
         authorize(who, Action::Edit, &Object::instance(project, name))?;
         let present = expand::find(tx, project, name)?;
         if present.row.node != ctx.node.id() || !names.insert(name) {
@@ -80,20 +80,29 @@ fn plan(
         }
 
         delete_protection::check(&present, "rebuild it")?;
-        let changed = change::checked(tx, who, &present, instance.clone(), None)?;
+        let changed = match instance {
+            Some(new) => change::checked(tx, who, &present, new.clone(), None)?,
+            None => present.clone(),
+        };
         start_protection::check_restart(&changed.config).map_err(Error::invalid)?;
-        steps.push(Step { present, changed, fingerprint: fingerprint.clone() });
+        let origin = rebuild::parse_source(source, &Place { project, who })?;
+        steps.push(Step { present, changed, origin });
     }
     Ok(steps)
 }
 
 /// Creates the new files of all instances, because snapshots can keep the former ones. Each is created a second time for
 /// a moment, as in the exchange of a rebuild.
-async fn try_files(ctx: &Context, job: &mut Job, steps: &[Step]) -> Result<()> {
+async fn try_files(
+    ctx: &Context,
+    job: &mut Job,
+    steps: &[Step],
+    images: &[Option<String>],
+) -> Result<()> {
     let mut all = Vec::new();
-    for step in steps {
+    for (step, image) in steps.iter().zip(images) {
         for _ in 0..2 {
-            let new = rebuild::prepare(ctx, job, &step.present, Some(&step.fingerprint));
+            let new = rebuild::prepare(ctx, job, &step.present, image.as_deref());
             all.push(new.boxed().await.map_err(|error| step.blame(error))?.files);
         }
         if let Some(second) = all.pop() {
@@ -108,16 +117,16 @@ async fn try_files(ctx: &Context, job: &mut Job, steps: &[Step]) -> Result<()> {
 }
 
 impl Step {
-    /// Fetches the image, and checks the change on this host.
-    async fn check(&self, ctx: &Context, who: &Caller, progress: &Progress) -> Result<()> {
-        let Self { present, changed, fingerprint } = self;
+    /// Fetches the image, checks the change on this host, and returns the fingerprint of the image.
+    async fn check(
+        &self,
+        ctx: &Context,
+        who: &Caller,
+        progress: &Progress,
+    ) -> Result<Option<String>> {
+        let Self { present, changed, origin } = self;
         let row = &present.row;
-        let origin = RequestedOrigin::Image(Selector::Fingerprint(fingerprint.clone()));
-        if let Some(image) = origin.fetch_image(ctx, &row.project, Some(row.kind), progress).await?
-        {
-            let image = Object::new(EntityType::Image, &row.project, &image);
-            authorize(who, Action::ViewSecrets, &image)?;
-        }
+        let image = rebuild::fetch_image(ctx, who, origin, row, progress).await?;
         rebuild::require_data(ctx, present).await?;
 
         let changes = Changes::of(
@@ -126,7 +135,7 @@ impl Step {
         );
         admission::check_on_host(ctx, row.kind, &changed.config, &changed.devices, &changes)
             .await?;
-        self.check_ports(ctx).await
+        self.check_ports(ctx).await.map(|()| image)
     }
 
     /// Returns an error if a program uses one of the new ports. The instances of the group may pass theirs on.

@@ -209,8 +209,8 @@ impl Up<'_> {
             let present = found.instance(&planned.name)?.instance.clone();
             Some(PlannedRebuild {
                 name: planned.name.clone(),
-                fingerprint: images::source(self.images.get(&planned.image)).fingerprint,
-                instance: changes::apply(planned, present.into()),
+                source: images::source(self.images.get(&planned.image)),
+                instance: Some(changes::apply(planned, present.into())),
             })
         }));
         let Some(first) = rebuilds.first().filter(|_| !stack.is_dry) else { return Ok(()) };
