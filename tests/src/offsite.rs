@@ -82,10 +82,17 @@ impl Repository {
         serde_json::from_str(&json).context("parse restic's snapshots")
     }
 
-    /// Returns the last blob of a file in the newest snapshot, or the blob of a directory. restic orders the blobs of a
+    /// Returns the snapshots with files, oldest first. The others are the notices with the results of their checks.
+    pub fn backups(&self) -> Result<Vec<Snapshot>> {
+        let mut all = self.snapshots()?;
+        all.retain(|one| !one.tags.iter().any(|tag| tag.starts_with("about=")));
+        Ok(all)
+    }
+
+    /// Returns the last blob of a file in the newest backup, or the blob of a directory. restic orders the blobs of a
     /// pack by chance.
     pub fn blob(&self, path: &str) -> Result<Blob> {
-        let mut id = self.snapshots()?.pop().context("the repository has a snapshot")?.tree;
+        let mut id = self.backups()?.pop().context("the repository has a backup")?.tree;
         for name in path.split('/').skip(1) {
             let tree = self.cat("blob", &id)?;
             let node =

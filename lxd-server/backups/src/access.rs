@@ -1,6 +1,7 @@
 //! The repository of a target, as this member uses it.
 
-use super::catalog::{self, Entry};
+use super::catalog::{self, Entry, Listing};
+use super::lineage::Lineage;
 use super::manifest::{MANIFEST, Manifest};
 use super::notices::Notice;
 use super::{locks, targets, unchecked};
@@ -9,7 +10,9 @@ use host::restic::{self, Repository};
 use lxd_member::context::Context;
 use lxd_member::db::tables::backup_records::{self, Damage, Key, Run};
 use lxd_member::db::tables::backup_targets::{self as table, Target};
+use lxd_member::db::tables::projects;
 use lxd_member::error::{Error, Kind, Result};
+use lxd_resources::model::member::cluster_id;
 use lxd_workloads::data::download::Inexact;
 use shared_api::backups::Backup;
 use shared_api::config::target::Settings;
@@ -57,16 +60,16 @@ impl Access {
     }
 
     /// Returns the backups that can be restored, oldest first. Those of a run in progress may still pass their checks.
-    pub(super) async fn finished(&self, ctx: &Context) -> Result<Vec<Entry>> {
+    pub(super) async fn finished(&self, ctx: &Context) -> Result<Listing> {
         // The runs are read first, so a run that ends during the listing does not leave its mark on a backup.
         let running = unchecked::running_marks(ctx, self).await?;
-        let mut all = self.entries(ctx, &[]).await?;
-        all.retain(|entry| !entry.is_partial && !running.contains(&entry.run));
+        let mut all = self.list(ctx, &[]).await?;
+        all.entries.retain(|entry| !entry.is_partial && !running.contains(&entry.run));
         Ok(all)
     }
 
     /// Returns the snapshots that a cluster has written with these tags, oldest first.
-    pub(super) async fn entries(&self, ctx: &Context, tags: &[String]) -> Result<Vec<Entry>> {
+    pub(super) async fn list(&self, ctx: &Context, tags: &[String]) -> Result<Listing> {
         let has_whole_groups = !tags.iter().any(|tag| tag.starts_with("object="));
         let tags = [&[catalog::MARK.to_owned()], tags].concat();
         let found = self.repository.snapshots(&tags).await.map_err(|error| self.error(&error))?;
@@ -79,24 +82,21 @@ impl Access {
         let mut notices: HashMap<_, _> = notices.map(|one| (one.about.clone(), one)).collect();
 
         let mut entries = Vec::from_iter(found.into_iter().filter_map(Entry::parse));
-        catalog::find_projects(ctx, &mut entries).await?;
+        let lineage = ctx.db.read(Lineage::read).await?;
+        let projects = ctx.db.read(projects::list).await?;
+        catalog::find_projects(&mut entries, &cluster_id(ctx), &projects, &lineage);
 
-        for Entry { backup, run, notice, .. } in &mut entries {
-            let mark = flaws.get(run.as_str());
-            let stored = notices.remove(&backup.id);
-            let warning = flaws.get(&backup.id).or(stored.as_ref().map(|one| &one.warning));
-            backup.warning = warning.or(mark).cloned().unwrap_or_default();
-            *notice = stored.map(|one| one.id);
-
-            if damage.backups.contains_key(&backup.id) {
-                "Its data in the repository is damaged".clone_into(&mut backup.warning);
+        for entry in &mut entries {
+            entry.judge(notices.remove(&entry.backup.id), &flaws);
+            if damage.backups.contains_key(&entry.backup.id) {
+                "Its data in the repository is damaged".clone_into(&mut entry.backup.warning);
             }
         }
 
         if has_whole_groups {
             catalog::flag_incomplete_groups(&mut entries);
         }
-        Ok(entries)
+        Ok(Listing { entries, lineage })
     }
 
     /// Returns the known damage of the repository.

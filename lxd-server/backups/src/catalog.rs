@@ -2,14 +2,15 @@
 
 use super::access::Access;
 use super::lineage::{Existing, Lineage};
+use super::notices::Notice;
+use super::unchecked;
 use base::id::ProjectId;
 use host::restic::Snapshot;
 use lxd_member::access::{Action, Caller, EntityType, Object};
 use lxd_member::context::Context;
 use lxd_member::db::Tx;
-use lxd_member::db::tables::projects as project_table;
+use lxd_member::db::tables::projects::{self as project_table, Project};
 use lxd_member::error::{Error, Result};
-use lxd_resources::model::member::cluster_id;
 use lxd_resources::model::projects;
 use shared_api::backups::{Backup, Kind, Subject};
 use shared_api::config::Map;
@@ -21,7 +22,14 @@ use std::collections::HashMap;
 pub(super) const MARK: &str = "lxd";
 const PARTIAL: &str = "partial";
 const SCHEDULED: &str = "scheduled";
+const NEEDS_NOTICE: &str = "needs-notice";
 const MOUNT: &str = "mount=";
+
+/// The snapshots of a repository, oldest first, and the objects to which they belong.
+pub(super) struct Listing {
+    pub entries: Vec<Entry>,
+    pub lineage: Lineage,
+}
 
 /// A snapshot of the repository.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -39,7 +47,9 @@ pub(super) struct Entry {
     pub is_orphan: bool,
     /// The policy that its object named in a restricted project, or empty.
     pub policy: String,
-    /// The id of the [snapshot with its warning](super::notices).
+    /// Whether only a notice shows that it has passed its checks. That is not so for backups of earlier releases.
+    pub needs_notice: bool,
+    /// The id of its [notice](super::notices).
     pub notice: Option<String>,
     /// Its place among the backups of a group, which have the same run.
     pub position: Option<Position>,
@@ -84,7 +94,23 @@ impl Entry {
             self.position.map(|Position { index, count }| format!("group={index}/{count}")),
         );
         tags.extend(scheduled.then(|| SCHEDULED.to_owned()));
+        tags.extend(self.needs_notice.then(|| NEEDS_NOTICE.to_owned()));
         tags
+    }
+
+    /// Adds its notice, and the warning from that or from the `flaws` in the database.
+    pub(super) fn judge(&mut self, notice: Option<Notice>, flaws: &Map) {
+        let is_unconfirmed = self.needs_notice && notice.is_none();
+        let warnings = [
+            flaws.get(&self.backup.id).map(String::as_str),
+            notice.as_ref().map(|one| one.warning.as_str()),
+            flaws.get(&self.run).map(String::as_str),
+            is_unconfirmed.then_some(unchecked::FLAW),
+        ];
+
+        let warning = warnings.into_iter().flatten().find(|text| !text.is_empty());
+        warning.unwrap_or_default().clone_into(&mut self.backup.warning);
+        self.notice = notice.map(|one| one.id);
     }
 
     /// Returns whether a later run than that of `other` has written this backup in the same cluster.
@@ -136,6 +162,7 @@ impl Entry {
             run: get("run"),
             project_id,
             policy: get("policy"),
+            needs_notice: has(NEEDS_NOTICE),
             position,
             ..Self::default()
         })
@@ -174,20 +201,15 @@ impl Entry {
 ///
 /// The name of a project proves nothing. A backup without a known id therefore only belongs to a project that has its
 /// object, which is also the case after an administrator has restored it there.
-pub(super) async fn find_projects(ctx: &Context, entries: &mut [Entry]) -> Result<()> {
-    let cluster = cluster_id(ctx);
-    let needs_lineage = entries.iter().any(|entry| {
-        !entry.backup.subject.project.is_empty() && entry.project_in(&cluster).is_none()
-    });
-    let lineage = match needs_lineage {
-        true => ctx.db.read(Lineage::read).await?,
-        false => Lineage::default(),
-    };
-
-    let projects = ctx.db.read(project_table::list).await?;
+pub(super) fn find_projects(
+    entries: &mut [Entry],
+    cluster: &str,
+    projects: &[Project],
+    lineage: &Lineage,
+) {
     for entry in entries {
         let subject = &entry.backup.subject;
-        let found = match entry.project_in(&cluster) {
+        let found = match entry.project_in(cluster) {
             Some(id) => projects.iter().find(|one| one.id == id).map(|one| &one.name),
             None => {
                 let owner = lineage.owner(&entry.backup).map(|owner| &owner.subject.project);
@@ -200,7 +222,6 @@ pub(super) async fn find_projects(ctx: &Context, entries: &mut [Entry]) -> Resul
             None => entry.is_orphan = true,
         }
     }
-    Ok(())
 }
 
 /// Gives a flaw to the backups of a group whose run has not stored all of them, or has lost one. The last good
@@ -238,8 +259,7 @@ pub async fn list(
     target: &str,
     project: Option<&str>,
 ) -> Result<Vec<Backup>> {
-    let mut entries = Access::open(ctx, target).await?.entries(ctx, &[]).await?;
-    let lineage = ctx.db.read(Lineage::read).await?;
+    let Listing { mut entries, lineage } = Access::open(ctx, target).await?.list(ctx, &[]).await?;
     entries.retain(|entry| !entry.is_partial && entry.is_listed(who, &lineage));
 
     let mut all = Vec::from_iter(entries.into_iter().map(|entry| entry.backup));
@@ -330,12 +350,36 @@ mod tests {
     }
 
     #[test]
+    fn a_backup_without_its_announced_notice_is_unchecked_in_any_cluster() {
+        let unchecked = unchecked::FLAW;
+        for (needs_notice, notice, mark, expected) in [
+            (true, None, None, unchecked),
+            (true, Some(""), None, ""),
+            (true, Some("It is empty"), None, "It is empty"),
+            (true, Some(""), Some("Its run has a mark"), "Its run has a mark"),
+            (false, None, None, ""),
+        ] {
+            let mut one = Entry { needs_notice, run: "run".into(), ..entry("ab", "web", 1, 0) };
+            let notice = notice.map(|warning: &str| Notice {
+                id: "cd".into(),
+                about: "ab".into(),
+                warning: warning.into(),
+            });
+            let flaws = Map::from_iter(mark.map(|text: &str| ("run".into(), text.into())));
+
+            one.judge(notice, &flaws);
+            assert_eq!(one.backup.warning, expected);
+        }
+    }
+
+    #[test]
     fn tags_keep_any_text() {
         let mut new = entry("ab", "a,b=c ü%", 7, 1);
         new.backup.cluster = "one".into();
         new.backup.scheduled = true;
         new.run = "lxd-one-1-2-3".into();
         new.policy = "daily".into();
+        new.needs_notice = true;
         new.project_id = Some(ProjectId::new(9));
         new.position = Some(Position { index: 1, count: 3 });
         new.mounts.insert("/srv/a,b=c".into(), "local/x=y".into());

@@ -1,7 +1,7 @@
 //! Checks of repositories, and the record of their damage. Only a check that has read all data ends the damage.
 
 use super::access::Access;
-use super::catalog::Entry;
+use super::catalog::{Entry, Listing};
 use super::duties::{self, Occasion, Work};
 use super::lineage::Lineage;
 use super::{locks, report};
@@ -138,8 +138,7 @@ async fn add_affected(
 ) -> Result<()> {
     let failed = |error| access.error(&error);
     let affected = access.repository.affected(found).await.map_err(failed)?;
-    let entries = access.entries(ctx, &[]).await?;
-    let lineage = ctx.db.read(Lineage::read).await?;
+    let Listing { entries, lineage } = access.list(ctx, &[]).await?;
 
     let mut first_passes = Vec::new();
     for id in affected {

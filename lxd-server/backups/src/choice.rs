@@ -1,14 +1,15 @@
 //! The choice of the backup that a request means: one of the same object, or else of a namesake in the same cluster.
 
 use super::access::Access;
-use super::catalog::{self, Entry};
+use super::catalog::{self, Entry, Listing};
 use super::lineage::Lineage;
 use base::id::VolumeId;
 use lxd_member::access::{Action, Caller};
 use lxd_member::context::Context;
+use lxd_member::db::Tx;
 use lxd_member::error::{Error, Result};
 use lxd_resources::model::member::cluster_id;
-use shared_api::backups::{Backup, Kind, Selector};
+use shared_api::backups::{Backup, Kind, Selector, Subject};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The relation of a backup to the name in a request, from the closest to the most distant.
@@ -32,6 +33,8 @@ struct Choice<'a> {
     cluster: &'a str,
     /// The objects that have the name. Several members can have volumes with one name.
     named: Vec<VolumeId>,
+    /// The projects whose instances can attach the requested volume.
+    users: BTreeSet<String>,
 }
 
 /// Returns the backup that a request selects. `replaced` is the object that receives its data.
@@ -48,10 +51,26 @@ pub(super) async fn select(
         selector.subject.project = ctx.db.read(|tx| catalog::volume_home(tx, project)).await?;
     }
 
-    let mut all = access.finished(ctx).await?;
-    all.retain(|entry| who.may(Action::Operate, &entry.scope()));
-    let lineage = ctx.db.read(Lineage::read).await?.visible_to(who);
-    Choice::new(&selector, &lineage, &cluster_id(ctx), replaced).among(all)
+    let Listing { mut entries, lineage } = access.finished(ctx).await?;
+    entries.retain(|entry| who.may(Action::Operate, &entry.scope()));
+    let users = ctx.db.read(|tx| users(tx, &selector.subject, &entries)).await?;
+    let lineage = lineage.visible_to(who);
+    Choice::new(&selector, &lineage, &cluster_id(ctx), replaced, users).among(entries)
+}
+
+/// Returns the projects of these backups whose instances can attach a volume. An instance or the database has none.
+fn users(tx: &mut Tx<'_>, subject: &Subject, all: &[Entry]) -> Result<BTreeSet<String>> {
+    let mut users = BTreeSet::new();
+    if subject.kind != Kind::Volume {
+        return Ok(users);
+    }
+
+    for project in BTreeSet::from_iter(all.iter().map(|entry| &entry.backup.subject.project)) {
+        if catalog::volume_home(tx, project)? == subject.project {
+            users.insert(project.clone());
+        }
+    }
+    Ok(users)
 }
 
 impl<'a> Choice<'a> {
@@ -60,13 +79,14 @@ impl<'a> Choice<'a> {
         lineage: &'a Lineage,
         cluster: &'a str,
         replaced: Option<VolumeId>,
+        users: BTreeSet<String>,
     ) -> Self {
         let named = lineage.existing.iter().filter(|(_, one)| one.subject == selector.subject);
         let mut named = Vec::from_iter(named.map(|(id, _)| *id));
         if let Some(replaced) = replaced.filter(|id| named.contains(id)) {
             named = vec![replaced];
         }
-        Self { selector, lineage, cluster, named }
+        Self { selector, lineage, cluster, named, users }
     }
 
     /// Chooses among backups that are sorted by time.
@@ -113,8 +133,7 @@ impl<'a> Choice<'a> {
     fn contains_volume(&self, entry: &Entry) -> bool {
         let Selector { subject, at, cluster, .. } = self.selector;
         let key = format!("{}/{}", subject.pool, subject.name);
-        subject.kind == Kind::Volume
-            && entry.backup.subject.project == subject.project
+        self.users.contains(&entry.backup.subject.project)
             && entry.backup.cluster.starts_with(cluster)
             && at.is_none_or(|at| entry.backup.created_at <= at)
             && entry.mounts.values().any(|mounted| *mounted == key)
@@ -214,7 +233,6 @@ mod tests {
     use crate::lineage::Existing;
     use jiff::Timestamp;
     use lxd_member::db::tables::backup_heirs::Heir;
-    use shared_api::backups::Subject;
 
     /// The volumes of the cluster `own`, and a repository whose backup `bN` is from second N.
     #[derive(Default)]
@@ -245,7 +263,8 @@ mod tests {
 
         /// Returns the id of the chosen backup, or the error.
         fn choose(&self, selector: &Selector) -> String {
-            let choice = Choice::new(selector, &self.lineage, "own", self.replaced);
+            let users = BTreeSet::from([selector.subject.project.clone()]);
+            let choice = Choice::new(selector, &self.lineage, "own", self.replaced, users);
             choice
                 .among(self.entries.clone())
                 .map_or_else(|error| error.message, |one| one.backup.id)

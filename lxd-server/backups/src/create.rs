@@ -119,11 +119,8 @@ pub(super) async fn back_up(
     for ((item, record), mut stored) in items.iter().zip(&records).zip(uploaded) {
         let sizes = shrinkage::compare(&record.sizes, &mut stored, occasion);
         let warning = stored.problems.join("; ");
-        if !warning.is_empty() {
-            let notice =
-                || notices::store(ctx, access, item.object(), &stored.id, &warning).boxed();
-            locks::retry(ctx, access, progress, notice).await?;
-        }
+        let notice = || notices::store(ctx, access, item.object(), &stored.id, &warning).boxed();
+        locks::retry(ctx, access, progress, notice).await?;
         all.push(Written { item, stored, sizes, warning, record_id: new_id() });
     }
     record(ctx, access, &all).await?;
@@ -171,7 +168,7 @@ async fn base(
 
     report(progress, "Opening the repository");
     let series = catalog::series(&cluster_id(ctx), item.object());
-    let earlier = access.entries(ctx, &series).await?;
+    let earlier = access.list(ctx, &series).await?.entries;
     let mut earlier = Vec::from_iter(earlier.into_iter().map(|entry| entry.backup));
 
     // Each run after a failed one passes here before it changes the record, so only the newest scheduled backup is in

@@ -1,7 +1,8 @@
-//! The warnings about backups in the repository, where a cluster finds them after the loss of its database.
+//! The results of the checks of backups in the repository, where a cluster finds them after the loss of its database.
 //!
 //! A flaw is only known after the upload, and an append-only server cannot change the tags of a snapshot. A *notice* is
-//! therefore a second, empty snapshot. It has no type, so it is not listed as a backup.
+//! therefore a second, empty snapshot without a type. Every backup announces one in its tags, so a missing notice reveals
+//! an interrupted run. Earlier releases have announced none, and only written those with a warning.
 
 use super::access::Access;
 use super::catalog::{self, MARK};
@@ -16,11 +17,12 @@ use shared_api::paths::escape;
 /// The length to which a warning is cut, because tags are arguments of restic.
 const WARNING_CHARS_MAX: usize = 2000;
 
-/// A snapshot with the warning about a backup.
+/// A snapshot with the result of the checks of a backup.
 pub(super) struct Notice {
     pub id: String,
     /// The id of the backup.
     pub about: String,
+    /// The description of its flaws, or empty.
     pub warning: String,
 }
 
@@ -32,7 +34,7 @@ impl Notice {
     }
 }
 
-/// Stores the warning about the backup `id` of an object.
+/// Stores the notice about the backup `id` of an object. The warning of a good backup is empty.
 pub(super) async fn store(
     ctx: &Context,
     access: &Access,

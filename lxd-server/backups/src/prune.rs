@@ -31,7 +31,7 @@ pub async fn prune(ctx: &Context, who: &Caller, target: &str) -> Result<Operatio
 /// Deletes the backup whose id begins with a text, and frees its space.
 pub async fn delete(ctx: &Context, who: &Caller, target: &str, id: &str) -> Result<Operation> {
     let access = Access::open(ctx, target).await?;
-    let all = access.entries(ctx, &[]).await?;
+    let all = access.list(ctx, &[]).await?.entries;
     let found = catalog::by_id(all.clone(), id)?;
     let found = with_first_passes(all, found.ok_or_else(|| Error::not_found("Backup not found"))?);
 
@@ -82,7 +82,7 @@ async fn apply_rules(
     // The records are read first, so the entries have the flaws of all backups that the records name.
     let records = ctx.db.read(|tx| backup_records::list(tx, None)).await?;
     let marks = unchecked::ended_marks(ctx, access).await?;
-    let mut own = access.entries(ctx, &[format!("cluster={}", cluster_id(ctx))]).await?;
+    let mut own = access.list(ctx, &[format!("cluster={}", cluster_id(ctx))]).await?.entries;
     unchecked::delete_unused_marks(ctx, access, marks, &own).await?;
 
     // A restored object can have outdated rules, so these only follow moves.

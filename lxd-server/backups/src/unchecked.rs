@@ -1,8 +1,8 @@
 //! Backups whose upload has ended, but whose problems and sizes were never recorded.
 //!
-//! The repository and the database cannot change in one step. A run therefore records a flaw under its own name before
-//! the upload, tags the snapshot with that name, and deletes this *mark* in the transaction that records the checks.
-//! Marks do not refer to the object, so later backups, renames, moves and failovers do not affect them.
+//! A run records a flaw under its own name before the upload, tags the snapshot with that name, and deletes this *mark* in
+//! the transaction that records the checks. Marks also show the runs in progress, and members of 0.5 rely on them. Without
+//! the database, such a backup is recognised by its missing [notice](super::notices).
 
 use super::access::Access;
 use super::catalog::Entry;
@@ -13,7 +13,7 @@ use lxd_member::db::tables::backup_targets;
 use lxd_member::error::Result;
 use shared_api::backups::Backup;
 
-const FLAW: &str = "It has not been checked for missing files";
+pub(super) const FLAW: &str = "It has not been checked for missing files";
 
 /// Records the flaw for a backup, which is named by its id or by its run.
 pub(super) async fn mark(ctx: &Context, access: &Access, name: &str) -> Result<()> {

@@ -58,6 +58,14 @@ enum SecondPass<'a> {
     Late(BoxFuture<'a, Result<Vec<Stored>>>),
 }
 
+impl<'a> SecondPass<'a> {
+    /// Runs the passes for the longest time that their instances may be paused.
+    async fn during_pause(mut passes: BoxFuture<'a, Result<Vec<Stored>>>) -> Self {
+        let in_time = timeout(BACKUP_PAUSE_MAX, &mut passes).await;
+        in_time.map_or(Self::Late(passes), Self::Done)
+    }
+}
+
 impl Writer<'_> {
     /// Stores each object in one pass, or in two if a pool has no snapshots. `parents` has an earlier backup of each.
     pub(super) async fn write(&self, parents: &[Option<String>]) -> Result<Vec<Stored>> {
@@ -133,16 +141,7 @@ impl Writer<'_> {
         // Stopped instances stay locked, so that their backup has no flaw.
         let was_running = is_running();
         let _locked = (!was_running).then_some(locked);
-        let mut all = passes.await?;
-
-        if was_running || is_running() {
-            let seconds = BACKUP_PAUSE_MAX.as_secs();
-            let problem = format!(
-                "The files are not from one moment, because their changes took more than {seconds} seconds to read"
-            );
-            all.iter_mut().for_each(|stored| stored.problems.push(problem.clone()));
-        }
-        Ok(all)
+        finish_late(passes, || was_running || is_running()).await
     }
 
     /// Takes the views during the pause, and stores them for a limited time if they need the pause for that.
@@ -159,13 +158,12 @@ impl Writer<'_> {
             let passes = self.store_all(views, &self.entries(batch), batch, parents).await?;
             Ok(passes.into_iter().map(|pass| pass.stored).collect())
         };
-        let mut passes = passes.boxed();
+        let passes = passes.boxed();
         if is_fixed {
             return Ok(SecondPass::Fixed(passes));
         }
 
-        let in_time = timeout(BACKUP_PAUSE_MAX, &mut passes).await;
-        Ok(in_time.map_or(SecondPass::Late(passes), SecondPass::Done))
+        Ok(SecondPass::during_pause(passes).await)
     }
 
     /// Locks and describes the objects, unless the operation is cancelled first.
@@ -186,6 +184,7 @@ impl Writer<'_> {
                 project_id: contents.project,
                 policy: contents.policy.clone(),
                 run: self.access.run_name().to_owned(),
+                needs_notice: true,
                 position: (count > 1).then_some(Position { index, count }),
                 ..item.entry(self.ctx, self.is_scheduled, now)
             });
@@ -263,5 +262,50 @@ impl Writer<'_> {
         let values = [(PROGRESS, text.into()), (TRANSFER, json!(transfer))];
         let values = values.map(|(key, value)| (key.to_owned(), value));
         self.progress.update_metadata(Metadata::from_iter(values));
+    }
+}
+
+/// Completes the passes that have outlasted their pause. They have a flaw if an instance has run in the meantime.
+async fn finish_late(
+    passes: BoxFuture<'_, Result<Vec<Stored>>>,
+    has_run: impl FnOnce() -> bool,
+) -> Result<Vec<Stored>> {
+    let mut all = passes.await?;
+
+    if has_run() {
+        let seconds = BACKUP_PAUSE_MAX.as_secs();
+        let problem = format!(
+            "The files are not from one moment, because their changes took more than {seconds} seconds to read"
+        );
+        all.iter_mut().for_each(|stored| stored.problems.push(problem.clone()));
+    }
+    Ok(all)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::collections::BTreeMap;
+    use tokio::sync::oneshot;
+    use tokio::time::Instant;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_slow_pass_ends_its_pause_and_gives_running_instances_a_flaw() {
+        let stored = Stored { id: "ab".into(), problems: Vec::new(), sizes: BTreeMap::new() };
+        for has_run in [true, false] {
+            let (finish, finished) = oneshot::channel();
+            let passes = async { finished.await.unwrap() };
+
+            let began = Instant::now();
+            let SecondPass::Late(rest) = SecondPass::during_pause(passes.boxed()).await else {
+                panic!("the passes have not ended");
+            };
+            assert_eq!(began.elapsed().as_secs(), 60);
+
+            finish.send(Ok(vec![stored.clone(); 2])).unwrap();
+            let all = finish_late(rest, || has_run).await.unwrap();
+            let is_flawed = |one: &Stored| one.problems.concat().contains("not from one moment");
+            assert_eq!(Vec::from_iter(all.iter().map(is_flawed)), [has_run; 2]);
+        }
     }
 }

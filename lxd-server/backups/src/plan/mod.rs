@@ -46,7 +46,8 @@ pub async fn plan(
     identities: Identities,
 ) -> Result<Plan> {
     let access = Access::open(ctx, target).await?;
-    let mut backups = Vec::from_iter(access.finished(ctx).await?.into_iter().map(|one| one.backup));
+    let entries = access.finished(ctx).await?.entries;
+    let mut backups = Vec::from_iter(entries.into_iter().map(|one| one.backup));
 
     let mut plan = Plan { notes: Use::Rebuild.omissions().collect(), ..Plan::default() };
     plan.cluster = source::cluster(&backups, cluster, &cluster_id(ctx), &mut plan.notes)?;

@@ -114,7 +114,7 @@ pub(super) async fn of_run(
     access: &Access,
     chosen: &Entry,
 ) -> Result<Vec<Backup>> {
-    let mut all = access.entries(ctx, &[]).await?;
+    let mut all = access.list(ctx, &[]).await?.entries;
     all.retain(|entry| {
         entry.run == chosen.run
             && entry.position.is_some()

@@ -7,10 +7,9 @@ use super::probe::probe;
 use super::surroundings::{self, Created, DiscardRestored};
 use super::{Restore, group};
 use crate::access::Access;
-use crate::catalog::{self, Entry};
+use crate::catalog::{self, Listing};
 use crate::contents::Item;
 use crate::duties::{self, Work};
-use crate::lineage::Lineage;
 use crate::manifest::INSTANCE;
 use crate::{check, create, report};
 use base::failpoint::reached;
@@ -118,7 +117,8 @@ pub(crate) async fn run_test(
     };
 
     let place = Place { project: &row.project, who };
-    let entry = all.iter().find(|entry| entry.backup.id == newest.id && entry.position.is_some());
+    let entry =
+        all.entries.iter().find(|entry| entry.backup.id == newest.id && entry.position.is_some());
     let backups = match entry.filter(|_| proof == Proof::Health) {
         Some(entry) => group::of_run(ctx, place, access, entry).await?,
         None => vec![newest.clone()],
@@ -136,13 +136,12 @@ pub(crate) async fn run_test(
 }
 
 /// Returns the newest backup of an instance that all clients of its project may read, because they can enter the test.
-fn newest(tx: &mut Tx<'_>, row: &Instance, all: &[Entry]) -> Result<Backup> {
-    let lineage = Lineage::read(tx)?;
+fn newest(tx: &mut Tx<'_>, row: &Instance, all: &Listing) -> Result<Backup> {
     let clients = clients_of(tx, &row.project)?;
 
-    let readable = all.iter().filter(|entry| {
+    let readable = all.entries.iter().filter(|entry| {
         let scope = entry.scope();
-        lineage.identity(&entry.backup) == row.id.volume()
+        all.lineage.identity(&entry.backup) == row.id.volume()
             && (scope == project(&row.project)
                 || clients.iter().all(|rights| rights.allow(Action::Operate, &scope)))
     });
@@ -229,7 +228,7 @@ impl<'a> Temporary<'a> {
         index.pool.clone_from(&row.pool);
 
         let mut attachments = Vec::new();
-        for (number, saved) in restore.manifest.volumes.iter().enumerate() {
+        for saved in &restore.manifest.volumes {
             let mut known = earlier.iter().flat_map(|copy| &copy.attachments);
             if let Some(known) = known.find(|one| one.saved.id == saved.id) {
                 attachments.push(Attachment { fate: Fate::Shared, ..known.clone() });
@@ -238,8 +237,9 @@ impl<'a> Temporary<'a> {
 
             let db = &restore.ctx.db;
             let pool = db.read(|tx| surroundings::pool(tx, &row.project, "", &saved.pool)).await?;
-            let name = format!("{}-{number}", index.name);
-            let fate = Fate::Created(VolumeId::random());
+            let volume = VolumeId::random();
+            let name = names::of_restore_test(volume.instance());
+            let fate = Fate::Created(volume);
             attachments.push(Attachment { saved: saved.clone(), pool, name, fate });
         }
 

@@ -64,7 +64,13 @@ fn no_copy_waits_for_the_lease_of_a_paused_process() -> Result<()> {
 
     wait_for_lease(owner)?;
     owner.sh("lxc backup create offsite web")?;
-    let saved = repository.restic(&["dump", "latest", "/volumes/local/data/leased"])?;
+    let saved = repository.restic(&[
+        "dump",
+        "latest",
+        "--tag",
+        "type=instance",
+        "/volumes/local/data/leased",
+    ])?;
     ensure!(saved == "flushed", "{saved}");
 
     wait_for_lease(owner)?;

@@ -133,7 +133,7 @@ fn the_warning_about_a_backup_outlives_the_database() -> Result<()> {
     ensure!(plan.contains("an older one is restored: The root disk has shrunk"), "{plan}");
 
     scene.run(0, &format!("lxc backup delete offsite {emptied}"))?;
-    ensure!(scene.repository.snapshots()?.len() == 1);
+    ensure!(scene.repository.snapshots()?.len() == 2, "one backup and its notice remain");
     scene.finish()
 }
 

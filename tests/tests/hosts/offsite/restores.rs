@@ -258,3 +258,22 @@ fn replace(scene: &Scene, driver: Driver) -> Result<()> {
     scene.run(0, &format!("lxc exec {name} -- test ! -e /later -a ! -e /srv/later"))?;
     scene.wait_inventory(&before)
 }
+
+#[test]
+fn the_newer_data_of_a_volume_is_found_in_a_project_that_shares_it() -> Result<()> {
+    let scene = Scene::form("sharing", 1, Driver::Dir)?;
+    scene.run(
+        0,
+        "lxc project create p -c features.images=false -c features.profiles=false -c features.storage.volumes=false
+        lxc storage volume create local data; lxc backup create offsite --volume local/data
+        lxc init busybox web --project p; lxc storage volume attach local data web /srv --project p
+        lxc backup create offsite web --project p",
+    )?;
+
+    for project in ["default", "p"] {
+        let restore =
+            format!("lxc backup restore offsite --volume local/data copy --project {project}");
+        failure(scene.run(0, &restore), "The newest data of volume \"local/data\" is in backup")?;
+    }
+    scene.finish()
+}

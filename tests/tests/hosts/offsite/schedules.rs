@@ -8,6 +8,7 @@ use tests::{
     cluster,
     daemon::LIMIT,
     failover::{Driver, protection},
+    offsite,
     tasks::run_task,
     wait::wait_until,
 };
@@ -143,11 +144,32 @@ fn an_unchecked_manual_backup_is_not_restored_after_a_rename() -> Result<()> {
 }
 
 #[test]
+fn a_new_cluster_rebuilds_from_the_backup_before_an_interrupted_one() -> Result<()> {
+    let mut lost = Scene::form("interrupted-site", 1, Driver::Dir)?;
+    lost.run(0, "lxc init busybox web; lxc backup create offsite web")?;
+    die_at(&mut lost, "backup: uploaded", "create offsite web")?;
+
+    let new = Scene::form("next-site", 1, Driver::Dir)?;
+    new.run(0, "lxc backup target remove offsite")?;
+    offsite::add_target(new.host(0), "offsite", &lost.repository.url(), "")?;
+    let backups = new.backups(0, "web")?;
+    let ids = Vec::from_iter(backups.iter().filter_map(|backup| backup["id"].as_str()));
+    let [good, interrupted] = ids[..] else { anyhow::bail!("{backups:?}") };
+
+    let plan = new.run(0, "lxc query /1.0/backup-targets/offsite/plan")?;
+    ensure!(plan.contains(good) && !plan.contains(interrupted), "{plan}");
+    ensure!(plan.contains("an older one is restored: It has not been checked"), "{plan}");
+    failure(new.run(0, "lxc backup restore offsite web"), "not been checked")?;
+    new.finish()?;
+    lost.finish()
+}
+
+#[test]
 fn a_backup_is_compared_with_the_previous_one_unless_that_was_deleted() -> Result<()> {
     let scene = Scene::form("parent", 1, Driver::Btrfs)?;
     let create = "lxc backup create offsite web";
     scene.run(0, &format!("lxc init busybox web; {create}; {create}"))?;
-    let all = scene.repository.snapshots()?;
+    let all = scene.repository.backups()?;
     ensure!(all[1].parent.as_ref() == Some(&all[0].id), "{all:?}");
     scene.run(0, &format!("lxc backup delete offsite {}; {create}", all[1].id))?;
     ensure!(scene.backups(0, "web")?.len() == 2);
@@ -181,7 +203,7 @@ fn a_prune_only_deletes_superseded_scheduled_backups_of_this_cluster() -> Result
     }
     scene.run(0, "lxc delete gone")?;
     let ids = || -> Result<BTreeSet<String>> {
-        Ok(scene.repository.snapshots()?.into_iter().map(|snapshot| snapshot.id).collect())
+        Ok(scene.repository.backups()?.into_iter().map(|snapshot| snapshot.id).collect())
     };
     let web = scene.backups(0, "web")?;
     let web = Vec::from_iter(web.iter().filter_map(|backup| backup["id"].as_str()));

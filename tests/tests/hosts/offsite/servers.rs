@@ -69,7 +69,7 @@ fn an_append_only_server_keeps_all_backups_and_prunes_them_itself() -> Result<()
         FROM backup_records WHERE duty = 'prune'";
     let succeeded = scene.host(0).lxd(&["sql", "global", query], "")?;
     ensure!(succeeded.contains("| 1 "), "{succeeded}");
-    ensure!(repository.snapshots()?.len() == 2);
+    ensure!(repository.backups()?.len() == 2);
     repository.check()?;
 
     // The server's administrator deletes a backup without the knowledge of the cluster.
@@ -113,7 +113,7 @@ fn check(name: &str, url: &str, server: &[&str]) -> Result<()> {
     scene.run(1, "lxc backup restore far web copy --target node2 --start")?;
     ensure!(scene.phase("copy")? == "two");
     ensure!(scene.run(1, "lxc backup restore far web --file /srv/phase -")? == "two\n");
-    ensure!(repository.snapshots()?.len() == 1);
+    ensure!(repository.snapshots()?.len() == 2, "one backup and its notice remain");
     repository.check()?;
 
     shown += &scene.run(1, "lxc backup target show far; lxc warning list --format yaml")?;

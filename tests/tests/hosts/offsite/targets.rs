@@ -140,7 +140,7 @@ fn full_and_read_only_targets_keep_their_backups_usable() -> Result<()> {
     scene.run(0, &format!("mount -o remount,rw,size=20M {url}; lxc backup create offsite web; lxc backup prune offsite"))?;
     // The check runs outside the host.
     scene.run(0, &format!("cp -a {url} filled; umount {url}; cp -a filled/* {url}"))?;
-    ensure!(scene.repository.snapshots()?.len() == 2);
+    ensure!(scene.repository.backups()?.len() == 2);
     scene.finish()
 }
 

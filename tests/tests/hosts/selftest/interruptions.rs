@@ -57,7 +57,7 @@ fn the_next_run_removes_only_the_objects_of_a_killed_one() -> Result<()> {
     let mut killed = start(first, "--backup-target offsite")?;
     killed.wait_for("Moving instances")?;
     drop(killed);
-    assert_eq!(repository.snapshots()?.len(), 2, "one backup with its first pass");
+    assert_eq!(repository.snapshots()?.len(), 3, "one backup with its first pass and its notice");
 
     assert_eq!(start(&rack.hosts[1], "")?.finish(0)?.passes("leftovers"), 1);
     check_clean(&rack, &before)?;
