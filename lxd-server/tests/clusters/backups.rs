@@ -18,7 +18,7 @@ use std::fs;
 use uuid::Uuid;
 
 /// Returns the instances whose scheduled backup has reached the repository, which is missing.
-fn attempted(member: &Member) -> Vec<String> {
+pub(super) fn attempted(member: &Member) -> Vec<String> {
     let read = member.ctx().db.read(|tx| {
         let records = backup_records::list(tx, None)?;
         let mut all = instances::list(tx, None)?;
@@ -75,11 +75,13 @@ fn the_instance_of_a_restore_test_cannot_escape_its_deletion() -> Outcome {
     let [one, _two] = cluster()?;
     one.on("node1").init("web", json!({}))?;
     let row = one.block_on(one.ctx().db.read(|tx| instances::by_name(tx, "default", "web")));
-    let name = of_restore_test(row.unwrap().unwrap().id);
-    one.post("/1.0/instances/web", json!({"name": name}))?;
+    let id = row.unwrap().unwrap().id;
+    let name = of_restore_test(id.volume());
+    one.block_on(one.ctx().db.write_idempotent(|tx| instances::rename(tx, id, &name))).unwrap();
 
-    rejected(one.post(&format!("/1.0/instances/{name}"), json!({"name": "kept"})), "restore test");
-    rejected(one.on("node2").relocate(&name, json!({})), "restore test");
+    let temporary = "The instance of a restore test cannot";
+    rejected(one.post(&format!("/1.0/instances/{name}"), json!({"name": "kept"})), temporary);
+    rejected(one.on("node2").relocate(&name, json!({})), temporary);
     Ok(())
 }
 

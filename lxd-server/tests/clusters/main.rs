@@ -92,6 +92,7 @@ mod snapshots;
 mod stack_volumes;
 mod streams;
 mod substitutes;
+mod tenant_backups;
 mod tenant_defaults;
 mod tenant_limits;
 mod tenant_networks;

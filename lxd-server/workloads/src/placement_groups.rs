@@ -10,8 +10,8 @@ use lxd_resources::everywhere::Patch;
 use lxd_resources::model::edit::Edit;
 use lxd_resources::model::links::{self, Change, Named, Referent};
 use lxd_resources::model::users::{Users, check_unused};
-use lxd_resources::model::{names, placement, projects};
-use shared_api::config::placement::validate;
+use lxd_resources::model::{names, placement, projects, protect};
+use shared_api::config::placement::{is_together, validate};
 use shared_api::name::PlacementGroupName;
 use shared_api::paths;
 use shared_api::placement::{PlacementGroup, PlacementGroupPut, PlacementGroupsPost};
@@ -69,7 +69,12 @@ pub async fn update(
 
         let id = id(tx, project, name)?;
         let PlacementGroupPut { description, config } = edit.apply(group.clone(), merge);
-        store(tx, id, PlacementGroup { description, config, ..group })
+        let is_dissolved = is_together(&group.config) && !is_together(&config);
+        let new = PlacementGroup { description, config, ..group };
+        match is_dissolved {
+            true => protect::dissolve(tx, project, name, |tx| store(tx, id, new)),
+            false => store(tx, id, new),
+        }
     });
     write.await?;
 

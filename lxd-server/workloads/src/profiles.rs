@@ -304,7 +304,9 @@ async fn change(
         let former = Former { config: &old.config, devices: &old.devices };
         check_restrictions(&Policy::of(tx, place.who, &home.name)?, former, &profile)
             .map_err(|error| error.prefix("Failed checking if profile update allowed"))?;
-        profiles::update(tx, home.id, device_id, &profile)?;
+        protect::change_profile(tx, place.who, home.id, [&old, &profile], |tx| {
+            profiles::update(tx, home.id, device_id, &profile)
+        })?;
         let renewals = instances::follow_profile(tx, home.id, &old, &profile)?;
 
         let reach = Reach::of(&old, &profile);

@@ -3,6 +3,7 @@
 use super::planner::{Planner, label};
 use super::source::{self, Database, Saved, Sighting};
 use crate::{catalog, dependencies};
+use base::id::VolumeId;
 use lxd_member::db::inventory::{Kind, Object, State};
 use lxd_resources::model::names;
 use shared_api::config::pool;
@@ -128,7 +129,8 @@ impl<'a> Data<'a> {
         let is_lost = |row: &&Object| {
             let id = row.id();
             let exists = ids.contains(&id) || planner.site.objects.contains_key(&id);
-            let is_wanted = row.state == State::Ready && !names::is_of_restore_test(&row.name);
+            let is_test = names::is_of_restore_test(VolumeId::new(row.row), &row.name);
+            let is_wanted = row.state == State::Ready && !is_test;
             is_wanted && !rows.contains(&row.row) && !exists
         };
         let mut lost = Vec::from_iter(database.rows.values().filter(is_lost).map(label));

@@ -224,7 +224,7 @@ impl<'a> Temporary<'a> {
 
         let id = InstanceId::random();
         let Described { mut index, mut instance, .. } = restore.described()?;
-        index.name = names::of_restore_test(id);
+        index.name = names::of_restore_test(id.volume());
         index.pool.clone_from(&row.pool);
 
         let mut attachments = Vec::new();
@@ -238,7 +238,7 @@ impl<'a> Temporary<'a> {
             let db = &restore.ctx.db;
             let pool = db.read(|tx| surroundings::pool(tx, &row.project, "", &saved.pool)).await?;
             let volume = VolumeId::random();
-            let name = names::of_restore_test(volume.instance());
+            let name = names::of_restore_test(volume);
             let fate = Fate::Created(volume);
             attachments.push(Attachment { saved: saved.clone(), pool, name, fate });
         }

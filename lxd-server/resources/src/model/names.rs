@@ -2,8 +2,9 @@
 
 use super::member::STANDALONE;
 use super::projects;
-use base::id::InstanceId;
+use base::id::VolumeId;
 use lxd_member::db::tables::scope::{Scope, name_of};
+use lxd_member::error::{Error, Result};
 use shared_api::paths;
 
 const RESTORE_TEST: &str = "backup-test-";
@@ -13,15 +14,24 @@ pub fn instance_url(project: &str, name: &str) -> String {
     projects::url(paths::instance(name), project)
 }
 
-/// Returns the name of the temporary instance of a restore test. No client knows the id of an instance that it creates.
-pub fn of_restore_test(id: InstanceId) -> String {
+/// Returns the name of a temporary instance or volume of a restore test. No client knows the id of one that it creates.
+pub fn of_restore_test(id: VolumeId) -> String {
     format!("{RESTORE_TEST}{id}")
 }
 
-/// Returns whether a name is like those of the temporary instances and volumes of restore tests.
-pub fn is_of_restore_test(name: &str) -> bool {
-    let id = name.strip_prefix(RESTORE_TEST).and_then(|rest| rest.split('-').next());
-    id.is_some_and(|id| id.parse::<InstanceId>().is_ok())
+/// Returns whether the instance or volume with this id and name belongs to a restore test.
+pub fn is_of_restore_test(id: VolumeId, name: &str) -> bool {
+    name == of_restore_test(id)
+}
+
+/// Rejects the new name with which an existing instance or volume would count as part of a restore test.
+pub fn check_new_name(id: VolumeId, name: &str) -> Result<()> {
+    if is_of_restore_test(id, name) {
+        return Err(Error::invalid(format_args!(
+            "The name \"{name}\" is reserved for restore tests"
+        )));
+    }
+    Ok(())
 }
 
 /// Returns the URL of the network with this key.

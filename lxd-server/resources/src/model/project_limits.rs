@@ -77,7 +77,7 @@ pub fn check_count(tx: &mut Tx<'_>, project: &Project, new: InstanceKind) -> Res
 
 /// Returns an error for the instance of a restore test. It may exceed the limits, so it must stay where the test deletes it.
 pub fn require_permanent(row: &instances::Instance) -> Result<()> {
-    if row.name == names::of_restore_test(row.id) {
+    if names::is_of_restore_test(row.id.volume(), &row.name) {
         return Err(Error::invalid("The instance of a restore test cannot be renamed or moved"));
     }
     Ok(())

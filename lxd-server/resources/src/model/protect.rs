@@ -1,26 +1,27 @@
 //! Protection policies, which supply the keys that instances, their profiles and custom volumes leave unset.
 //!
 //! In a restricted project, these keys can only add to the backups of a policy, because its clients can change them.
-//!
 //! Only the features that ask for these keys get them, so the expanded configuration in the API stays as in LXD.
 
-use super::expand::Expanded;
+use super::expand::{self, Expanded};
 use super::placement::Together;
 use super::policy::Policy;
 use super::users::Users;
 use super::{names, projects};
-use base::id::InstanceId;
+use base::id::{InstanceId, ProjectId};
 use lxd_member::access::Caller;
 use lxd_member::db::Tx;
 use lxd_member::db::tables::instances::{self, State};
 use lxd_member::db::tables::key_users::{self, Setting};
+use lxd_member::db::tables::profiles::Profile;
 use lxd_member::db::tables::references::User;
 use lxd_member::db::tables::volumes::{self, Kind};
 use lxd_member::db::tables::{backup_targets, policies, projects as project_table};
 use lxd_member::error::{Error, Result};
 use shared_api::config::device::get;
+use shared_api::config::placement::GROUP;
 use shared_api::config::project::is_restricted;
-use shared_api::config::protect::{POLICY, TARGET, enforce, is_group_key, supply};
+use shared_api::config::protect::{Backups, POLICY, TARGET, enforce, is_group_key, supply};
 use shared_api::config::restrictions::Subject;
 use shared_api::config::{Key, Map, instance, volume};
 use shared_api::paths;
@@ -78,8 +79,11 @@ impl Policies {
         }
 
         for (one, group) in instances.iter_mut().zip(&groups) {
-            one.config.extend(shared.get(&group.ids).cloned().unwrap_or_default());
-            self.enforce(&one.row.project, &one.row.name, &mut one.config);
+            if let Some(keys) = shared.get(&group.ids) {
+                one.config.extend(keys.clone());
+            } else if !names::is_of_restore_test(one.row.id.volume(), &one.row.name) {
+                self.enforce(&self.binding(&one.row.project, &one.config), &mut one.config);
+            }
         }
         Ok(())
     }
@@ -88,32 +92,40 @@ impl Policies {
     pub fn apply_to_volumes(&self, volumes: &mut [volumes::Volume]) {
         for one in volumes.iter_mut().filter(|one| one.kind == Kind::Custom) {
             self.supply(&one.project, &mut one.config, volume::KEYS);
-            self.enforce(&one.project, &one.name, &mut one.config);
+            if !names::is_of_restore_test(one.id, &one.name) {
+                self.enforce(&self.binding(&one.project, &one.config), &mut one.config);
+            }
         }
     }
 
     /// Returns the keys that all instances of a group have: for each, the value of the oldest instance that sets it. The
-    /// `supplied` instances already have the keys of their policies.
+    /// `supplied` instances already have the keys of their policies. One run saves all, so a policy that binds one of them
+    /// binds the group.
     fn keys_of(&self, tx: &mut Tx<'_>, group: &Together, supplied: &[Expanded]) -> Result<Map> {
         let mut keys = Map::new();
+        let mut binding = Vec::new();
         for id in group.ids.iter().rev() {
             let mut mate = match supplied.iter().find(|one| one.row.id == *id) {
                 Some(known) => known.clone(),
-                None => super::expand::by_id(tx, *id)?,
+                None => expand::by_id(tx, *id)?,
             };
             self.supply(&mate.row.project, &mut mate.config, instance::KEYS);
+
+            // The last policy decides the target, so that of the project stays at the end.
+            let own = self.binding(&mate.row.project, &mate.config);
+            binding.retain(|name| !own.contains(name));
+            binding.extend(own);
 
             mate.config.retain(|key, value| is_group_key(key) && !value.is_empty());
             keys.extend(mate.config);
         }
+
+        self.enforce(&binding, &mut keys);
         Ok(keys)
     }
 
-    fn enforce(&self, project: &str, name: &str, config: &mut Map) {
-        if names::is_of_restore_test(name) {
-            return;
-        }
-        for policy in self.binding(project, config).iter().filter_map(|name| self.keys.get(name)) {
+    fn enforce(&self, binding: &[String], config: &mut Map) {
+        for policy in binding.iter().filter_map(|name| self.keys.get(name)) {
             enforce(config, policy);
         }
     }
@@ -144,29 +156,97 @@ pub fn applied(tx: &mut Tx<'_>, mut instance: Expanded) -> Result<Expanded> {
     apply(tx, std::slice::from_mut(&mut instance)).map(|()| instance)
 }
 
-/// Deletes or hides an instance with `remove`. The keys that its group only had through it pass to the oldest remaining
-/// instance, so the replicas and backups of the others continue. The keys of a policy become copies: the policy itself
-/// would also bring its restore tests, and override the policies of younger instances.
+/// Deletes or hides an instance with `remove`. The rest of its group keeps its protection.
 pub fn bequeath(
     tx: &mut Tx<'_>,
     id: InstanceId,
     remove: impl FnOnce(&mut Tx<'_>) -> Result<()>,
 ) -> Result<()> {
-    let is_ready = instances::by_id(tx, id)?.is_some_and(|row| row.state == State::Ready);
-    let mates = if is_ready { Together::by_id(tx, id)?.ids } else { Vec::new() };
-    let Some(heir) = mates.into_iter().find(|mate| *mate != id) else { return remove(tx) };
+    let ready = instances::by_id(tx, id)?.filter(|row| row.state == State::Ready);
+    let present = expand::expand_all(tx, Vec::from_iter(ready))?;
+    let groups = SharedKeys::of(tx, &present)?;
 
-    let effective = |tx: &mut Tx<'_>| {
-        let found = super::expand::by_id(tx, heir)?;
-        applied(tx, found).map(|found| found.config)
-    };
-    let mut keys = effective(tx)?;
     remove(tx)?;
-    let remaining = effective(tx)?;
+    groups.iter().try_for_each(|group| group.pass_on(tx, Some(id)))
+}
 
-    keys.retain(|key, value| is_group_key(key) && remaining.get(key) != Some(value));
-    keys.keys().try_for_each(|key| instances::delete_key(tx, heir, key))?;
-    instances::add_keys(tx, heir, &keys)
+/// Lets a group keep its protection after the stored change of an instance, which may have left it.
+pub fn follow_change(tx: &mut Tx<'_>, former: &Expanded, new: &Expanded) -> Result<()> {
+    let is_same_group = get(&former.config, GROUP) == get(&new.config, GROUP);
+    if is_same_group && former.row.project == new.row.project {
+        return Ok(());
+    }
+
+    let groups = SharedKeys::of(tx, std::slice::from_ref(former))?;
+    groups.iter().try_for_each(|group| group.pass_on(tx, Some(former.row.id)))
+}
+
+/// Separates the instances of a placement group with `store`. Each keeps the protection of the group.
+pub fn dissolve(
+    tx: &mut Tx<'_>,
+    project: &str,
+    name: &str,
+    store: impl FnOnce(&mut Tx<'_>) -> Result<()>,
+) -> Result<()> {
+    let rows = instances::list(tx, Some(project))?;
+    let mut present = expand::expand_all(tx, rows)?;
+    present.retain(|one| get(&one.config, GROUP) == Some(name));
+    let groups = SharedKeys::of(tx, &present)?;
+
+    store(tx)?;
+    groups.iter().try_for_each(|group| group.pass_on(tx, None))
+}
+
+/// Changes a profile of the project `home` with `store`. The groups that this divides keep their protection.
+///
+/// # Errors
+/// Those of [`require_kept`] for an instance with the profile.
+pub fn change_profile(
+    tx: &mut Tx<'_>,
+    who: &Caller,
+    home: ProjectId,
+    [former, new]: [&Profile; 2],
+    store: impl FnOnce(&mut Tx<'_>) -> Result<()>,
+) -> Result<()> {
+    if [POLICY, GROUP].iter().all(|key| former.config.get(*key) == new.config.get(*key)) {
+        return store(tx);
+    }
+
+    let rows = instances::with_profile(tx, home, &new.name)?;
+    let before = expand::expand_all(tx, rows.clone())?;
+    let groups = SharedKeys::of(tx, &before)?;
+    store(tx)?;
+
+    for (old, now) in before.iter().zip(expand::expand_all(tx, rows)?) {
+        require_kept(tx, who, &old.row.project, &old.config, &now.config)?;
+    }
+    groups.iter().try_for_each(|group| group.pass_on(tx, None))
+}
+
+/// Rejects the `new` keys with which a client would end the backups of a policy in a restricted project. The keys of an
+/// instance include those of its profiles.
+pub fn require_kept(
+    tx: &mut Tx<'_>,
+    who: &Caller,
+    project: &str,
+    former: &Map,
+    new: &Map,
+) -> Result<()> {
+    if who.is_admin() || get(former, POLICY) == get(new, POLICY) {
+        return Ok(());
+    }
+
+    let policies = Policies::read(tx)?;
+    let remaining = policies.binding(project, new);
+    let has_backups = |keys: &Map| !Backups::of(keys).schedule.is_never();
+    for name in policies.binding(project, former) {
+        if !remaining.contains(&name) && policies.keys.get(&name).is_some_and(has_backups) {
+            return Err(Error::forbidden(format_args!(
+                "Only an administrator can detach policy \"{name}\", because it schedules backups"
+            )));
+        }
+    }
+    Ok(())
 }
 
 /// Returns the URLs of the policies, projects, profiles, instances and volumes that set a key to a value.
@@ -245,4 +325,47 @@ pub fn check_names(tx: &mut Tx<'_>, changed: &Map) -> Result<()> {
         )));
     }
     Ok(())
+}
+
+/// The keys for protection that the instances of a group have before a change.
+struct SharedKeys {
+    /// The oldest comes first.
+    ids: Vec<InstanceId>,
+    keys: Map,
+}
+
+impl SharedKeys {
+    /// Returns the keys of each group of these instances.
+    fn of(tx: &mut Tx<'_>, instances: &[Expanded]) -> Result<Vec<Self>> {
+        let mut all = Vec::<Self>::new();
+        for (one, group) in instances.iter().zip(Together::of_each(tx, instances)?) {
+            let is_known = all.iter().any(|known| known.ids == group.ids);
+            if one.row.state == State::Ready && !group.is_alone() && !is_known {
+                let mut keys = applied(tx, one.clone())?.config;
+                keys.retain(|key, _| is_group_key(key));
+                all.push(Self { ids: group.ids, keys });
+            }
+        }
+        Ok(all)
+    }
+
+    /// Gives the oldest instance of each remaining part the keys that it has lost with the others, so replicas and backups
+    /// continue. `leaver` gets none. The keys of a policy become copies: the policy itself would also bring its restore
+    /// tests, and override the policies of younger instances.
+    fn pass_on(&self, tx: &mut Tx<'_>, leaver: Option<InstanceId>) -> Result<()> {
+        for heir in self.ids.iter().copied().filter(|id| Some(*id) != leaver) {
+            let found = expand::by_id(tx, heir)?;
+            let mates = Together::of(tx, &found)?.ids;
+            if self.ids.iter().all(|id| mates.contains(id)) {
+                return Ok(());
+            }
+
+            let remaining = applied(tx, found)?.config;
+            let mut lost = self.keys.clone();
+            lost.retain(|key, value| remaining.get(key) != Some(value));
+            lost.keys().try_for_each(|key| instances::delete_key(tx, heir, key))?;
+            instances::add_keys(tx, heir, &lost)?;
+        }
+        Ok(())
+    }
 }

@@ -374,6 +374,36 @@ fn a_group_keeps_the_protection_of_a_deleted_instance() -> Outcome {
 }
 
 #[test]
+fn a_divided_group_keeps_its_protection() -> Outcome {
+    const SCHEDULE: &str = "snapshots.schedule";
+    let [one] = cluster()?;
+    create(&one, TOGETHER)?;
+    one.post("/1.0/profiles", json!({"name": "mate", "config": {KEY: "g"}}))?;
+    one.init("a", json!({"config": {KEY: "g", SCHEDULE: "@daily"}}))?;
+    one.init("b", grouped())?;
+    one.init("c", json!({"profiles": ["default", "mate"]}))?;
+    ["d", "e", "f"].iter().try_for_each(|name| one.init(name, grouped()))?;
+    let protected = || {
+        let names = ["c", "d", "e", "f"].into_iter();
+        Vec::from_iter(names.filter(|name| one.key(name, SCHEDULE).unwrap() == "@daily"))
+    };
+
+    one.patch("/1.0/instances/a", config(KEY, ""))?;
+    assert_eq!(one.key("b", SCHEDULE)?, "@daily");
+    assert_eq!(protected(), [""; 0]);
+
+    one.patch("/1.0/instances/b", config(KEY, ""))?;
+    assert_eq!(protected(), ["c"]);
+
+    one.patch("/1.0/profiles/mate", config(KEY, ""))?;
+    assert_eq!(protected(), ["c", "d"]);
+
+    one.patch(GROUP, config("together", "false"))?;
+    assert_eq!(protected(), ["c", "d", "e", "f"]);
+    Ok(())
+}
+
+#[test]
 fn the_restore_tests_of_a_deleted_instance_end_with_it() -> Outcome {
     let [one] = cluster()?;
     let keys = json!({"snapshots.schedule": "@daily", "backups.test.command": "pg_isready"});

@@ -131,6 +131,7 @@ async fn change(
             substitutes::release(tx, &present, &changed.devices)?;
         }
         store(tx, device_id, &changed.row)?;
+        protect::follow_change(tx, &present, &changed)?;
         identities::update_cloud_init_id(tx, changed.row.id, &present)?;
 
         let new = instances::by_id(tx, present.row.id)?;
@@ -250,6 +251,7 @@ pub(super) fn checked(
     addresses::add(tx, &addresses::Recipient::of(present), &mut row.config, &devices)?;
     let (config, devices) = expand::apply(used.iter(), &row.config, &row.devices);
     let changed = Expanded { row, config, devices, scope: requested.scope };
+    protect::require_kept(tx, who, &changed.row.project, &present.config, &changed.config)?;
     apply::check(tx, who, &changed)?;
     admission::check_update(&policy, present, &changed)?;
     placement::check_change(tx, present, &changed)?;

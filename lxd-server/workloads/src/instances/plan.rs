@@ -16,7 +16,7 @@ use lxd_member::db::tables::scope::Scope;
 use lxd_member::db::tables::{images as image_table, snapshots};
 use lxd_member::error::{Error, Result};
 use lxd_resources::images::{self, Selector};
-use lxd_resources::model::names::of_restore_test;
+use lxd_resources::model::names::is_of_restore_test;
 use lxd_resources::model::policy::Policy;
 use lxd_resources::model::root_disk::RootDisk;
 use lxd_resources::model::{expand, grants, placement, project_limits, projects, protect};
@@ -257,7 +257,7 @@ impl Planner<'_> {
     /// Checks the limits of the project, which a restore test may exceed.
     fn check_limits(&self, tx: &mut Tx<'_>, plan: &Plan) -> Result<()> {
         let Draft { id, name, .. } = self.draft;
-        if *name == of_restore_test(*id) {
+        if is_of_restore_test(id.volume(), name) {
             return Ok(());
         }
 

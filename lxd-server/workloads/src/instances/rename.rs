@@ -16,7 +16,7 @@ use lxd_member::volume_names::instance_volume;
 use lxd_resources::model::errors::host_error;
 use lxd_resources::model::expand;
 use lxd_resources::model::locks::{data_lock, name_lock};
-use lxd_resources::model::names::instance_url;
+use lxd_resources::model::names::{check_new_name, instance_url};
 use lxd_resources::model::project_limits;
 use lxd_resources::model::projects::Place;
 use lxd_resources::pools::{mounted_pool, no_pool, volume_path};
@@ -29,6 +29,7 @@ pub async fn rename(ctx: &Context, place: Place<'_>, old: &str, new: &str) -> Re
     let new: InstanceName = new.parse().map_err(Error::invalid)?;
     let found = ctx.db.read_local(|tx| expand::find(tx, place.project, old)).await?.row;
     project_limits::require_permanent(&found)?;
+    check_new_name(found.id.volume(), new.as_str())?;
     let taken = ctx.db.read(|tx| instances::by_name(tx, place.project, new.as_str())).await?;
     if taken.is_some() {
         return Err(Error::conflict(format_args!("Name \"{new}\" already in use")));

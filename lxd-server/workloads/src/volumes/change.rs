@@ -18,9 +18,9 @@ use lxd_member::error::{self, Error, Result};
 use lxd_member::events::old_name;
 use lxd_member::operations::Metadata;
 use lxd_resources::model::edit::Edit;
-use lxd_resources::model::links;
 use lxd_resources::model::locks::{name_lock, volume_lock};
-use lxd_resources::model::names::located;
+use lxd_resources::model::names::{check_new_name, located};
+use lxd_resources::model::{links, protect};
 use lxd_resources::pools::require_data;
 use serde::Deserialize;
 use shared_api::config::{self, Map, usable};
@@ -65,6 +65,10 @@ pub(crate) async fn update(
         if kind == Kind::Custom {
             check(&new)?;
             check_values(ctx, subject, &usable::changed(&present.config, &new.config)).await?;
+            let kept = ctx.db.read_local(|tx| {
+                protect::require_kept(tx, subject.who, &new.project, &present.config, &new.config)
+            });
+            kept.await?;
         } else {
             check_root(&new.config)?;
         }
@@ -108,6 +112,7 @@ pub async fn rename_volume(ctx: &Context, subject: Subject<'_>, new: &str) -> Re
     }
     let row = subject.custom(ctx, RENAMED).await?;
     let _: VolumeName = new.parse().map_err(Error::invalid)?;
+    check_new_name(row.id, new)?;
     let taken = ctx.db.read(|tx| table::by_name(tx, Kind::Custom, &row.pool, &row.project, new));
     if taken.await?.iter().any(|volume| volume.node == row.node) {
         return Err(Error::conflict("Volume by that name already exists"));

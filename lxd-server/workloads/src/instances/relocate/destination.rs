@@ -10,7 +10,7 @@ use lxd_member::db::tables::{profiles, snapshots};
 use lxd_member::error::{Error, Result};
 use lxd_resources::model::expand::{self, Expanded};
 use lxd_resources::model::policy::Policy;
-use lxd_resources::model::{placement, project_limits, projects, protect, root_disk};
+use lxd_resources::model::{names, placement, project_limits, projects, protect, root_disk};
 use serde::{Deserialize, Serialize};
 use shared_api::config::restrictions::Subject;
 use shared_api::config::{Devices, Map, device, oci, usable};
@@ -104,6 +104,7 @@ pub(super) fn check(
     let from = &present.row;
     let to = &arrived.row;
     project_limits::require_permanent(from)?;
+    names::check_new_name(from.id.volume(), &to.name)?;
 
     let policy = Policy::of(tx, who, &to.project)?;
     if (from.node, &from.project) != (to.node, &to.project) {
@@ -130,6 +131,7 @@ pub(super) fn check(
     let new_keys =
         if stays { usable::changed(&from.config, &to.config) } else { to.config.clone() };
     protect::check_schedules(tx, who, &to.project, subject, &new_keys)?;
+    protect::require_kept(tx, who, &from.project, &present.config, &arrived.config)?;
     identities::check_change(tx, present, arrived)?;
     placement::check_change(tx, present, arrived)?;
     admission::check_update(&policy, present, arrived)
@@ -171,6 +173,7 @@ pub(super) fn store(
     let mut row = arrived.row.clone();
     addresses::add(tx, &addresses::Recipient::of(arrived), &mut row.config, &arrived.devices)?;
     change::store(tx, device_id, &row)?;
+    protect::follow_change(tx, present, arrived)?;
     identities::update_cloud_init_id(tx, row.id, present)
 }
 
