@@ -19,7 +19,7 @@ fn a_failed_move_to_another_pool_leaves_no_data_there() -> Outcome {
     let volume = one.path("local/containers/web");
     let hidden = one.path("local/hidden");
     fs::rename(&volume, &hidden).unwrap();
-    assert!(one.relocate("web", json!({"pool": "other"})).is_err());
+    rejected(one.relocate("web", json!({"pool": "other"})), "The data did not arrive completely");
     fs::rename(&hidden, &volume).unwrap();
     wait_until_eq(|| one.stored(), before);
     one.relocate("web", json!({"pool": "other"}))?;

@@ -33,8 +33,7 @@ fn the_errors_in_the_history_quote_no_rejected_secret() -> Outcome {
         ("/1.0", "network.ovn.client_key"),
         ("/1.0", "oidc.client.secert"),
     ] {
-        let rejection = one.patch(url, config(key, "sekret': sekret"));
-        assert!(rejection.is_err(), "{key}");
+        rejected(one.patch(url, config(key, "sekret': sekret")), key);
     }
 
     let failures = entries(&one, "failed");

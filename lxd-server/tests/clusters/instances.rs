@@ -141,8 +141,10 @@ fn only_stopped_and_unprotected_instances_are_renamed_and_deleted() -> Outcome {
     one.act("web", "stop")?;
     rejected(one.delete(WEB), "Container is protected");
     rejected(one.post(WEB, json!({"name": "db"})), "already in use");
-    for used in ["/1.0/storage-pools/local", "/1.0/profiles/default"] {
-        assert!(one.delete(used).is_err(), "{used}");
+    for (used, error) in
+        [("/1.0/storage-pools/local", "in use"), ("/1.0/profiles/default", "cannot be deleted")]
+    {
+        rejected(one.delete(used), error);
     }
     one.post(WEB, json!({"name": "app"}))?;
     one.act("app", "start")?;

@@ -245,7 +245,7 @@ fn volumes_are_copied_refreshed_and_moved_between_projects() -> Outcome {
     one.post(DATA, json!({"name": "data", "project": "shop"}))?;
     assert_eq!(one.read("local/custom/shop_data"), "second");
     assert_eq!([shop.snapshots(COPY)?, shop.snapshots(DATA)?], [["first"]; 2]);
-    assert!(one.get(DATA).is_err());
+    rejected(one.get(DATA), "not found");
     Ok(())
 }
 

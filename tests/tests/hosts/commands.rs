@@ -117,7 +117,22 @@ fn repeating_a_join_preseed_changes_nothing() -> Result<()> {
     let _daemon = Daemon::start_ready(joiner)?;
     let token = cluster::token(&rack.hosts[0], "node2")?;
     cluster::join(joiner, &token)?;
+    cluster::wait_online(joiner, 2)?;
+
+    // A second join would give the member another id.
+    let state = || -> Result<Vec<String>> {
+        let mut all = Vec::new();
+        for host in &rack.hosts {
+            all.push(host.lxd(&["init", "--dump"], "")?);
+            all.push(host.lxc(&["query", "/1.0/certificates?recursion=1"])?);
+            all.push(host.lxd(&["sql", "global", "SELECT id, name, address FROM nodes"], "")?);
+        }
+        Ok(all)
+    };
+    let before = state()?;
     cluster::join(joiner, &token)?;
+    let after = state()?;
+    ensure!(after == before, "{after:#?} and not {before:#?}");
     rack.finish()
 }
 

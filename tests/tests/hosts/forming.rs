@@ -12,6 +12,8 @@ use tests::{
     wait::wait_until,
 };
 
+use crate::commands::refused;
+
 /// Requests to which all members must return the same response.
 const SHARED: &[&str] = &[
     "/",
@@ -83,7 +85,7 @@ fn every_member_accepts_writes() -> Result<()> {
             (server["config"]["images.auto_update_interval"] == value).then_some(())
         })?;
         api.delete(&path)?;
-        ensure!(other.get(&path).is_err());
+        refused(other.get(&path), "not found")?;
     }
     cluster::check_tables(&rack)?;
     rack.finish()
@@ -112,7 +114,7 @@ fn pools_and_networks_are_created_on_every_host() -> Result<()> {
     rack.hosts[1].lxc(&["network", "delete", "br1"])?;
     for member in &rack.hosts {
         ensure!(!member.data().join("storage-pools/second").exists());
-        ensure!(member.sh("ip -brief link show br1").is_err());
+        refused(member.sh("ip -brief link show br1"), "does not exist")?;
         ensure!(!member.sh("nft list ruleset")?.contains("br1"));
     }
     let host = &rack.hosts[0];
@@ -126,18 +128,19 @@ fn pools_and_networks_are_created_on_every_host() -> Result<()> {
     let error = format!("{:#}", create("/run/used").unwrap_err());
     ensure!(error.contains("10.0.0.3:8443") && error.contains("isn't a directory"), "{error}");
     ensure!(!host.data().join("storage-pools/second").exists());
-    ensure!(host.lxc(&["storage", "show", "second"]).is_err());
-    ensure!(create("/nosuch").is_err());
+    refused(host.lxc(&["storage", "show", "second"]), "not found")?;
+    refused(create("/nosuch"), "'/nosuch' doesn't")?;
     let both =
         "lxc storage create second dir --member node2:source=/two --member node3:source=/three";
     let error = host.sh(&format!("! {both} 2>&1"))?;
     ensure!(error.contains("'/two' doesn't") && error.contains("'/three' doesn't"), "{error}");
     ensure!(create("")? == "Storage pool second created\n");
     ensure!(third.data().join("storage-pools/second/containers").is_dir());
-    ensure!(create("").is_err() && host.lxc(&["storage", "show", "second"]).is_ok());
+    refused(create(""), "already exists")?;
+    host.lxc(&["storage", "show", "second"])?;
     host.lxc(&["storage", "delete", "second"])?;
-    ensure!(host.lxc(&["storage", "delete", POOL]).is_err(), "a profile uses the pool");
-    ensure!(host.lxc(&["network", "delete", BRIDGE]).is_err(), "a profile uses the bridge");
+    refused(host.lxc(&["storage", "delete", POOL]), "currently in use")?;
+    refused(host.lxc(&["network", "delete", BRIDGE]), "currently in use")?;
     rack.finish()
 }
 

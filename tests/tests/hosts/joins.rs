@@ -17,7 +17,7 @@ use tests::{
     wait::wait_until,
 };
 
-use crate::commands::fails;
+use crate::commands::{fails, refused};
 
 /// A typical preseed, with an integer in `config` and a nic with `parent`.
 const PRESEED: &str = "\
@@ -87,7 +87,7 @@ fn failed_joins_change_nothing() -> Result<()> {
     rack.add(Flavour::under_test())?;
     let late = &rack.hosts[3];
     let _late = Daemon::start_ready(late)?;
-    ensure!(cluster::join(late, &valid).is_err(), "a token admits only one member");
+    refused(cluster::join(late, &valid), unknown)?;
     // The name in the token takes precedence over the host name.
     cluster::join(late, &used)?;
     ensure!(Api::of(late).get("/1.0/cluster")?["server_name"] == "node9");
@@ -225,7 +225,7 @@ fn a_preseed_written_for_lxd_bootstraps_a_cluster() -> Result<()> {
         host.lxd(&["init", "--preseed"], &json!({"cluster": cluster}).to_string())
     };
     join(&rack.hosts[1], "sekret")?;
-    ensure!(join(&rack.hosts[2], "wrong").is_err(), "joined with a wrong password");
+    refused(join(&rack.hosts[2], "wrong"), "not authorized")?;
     cluster::wait_online(first, 2)?;
     rack.finish()
 }
