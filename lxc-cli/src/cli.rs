@@ -9,7 +9,7 @@ use crate::commands::{
     network, notification, operation, placement_group, profile, project, protect, query, remote,
     storage, version, warning, webui,
 };
-use crate::options;
+use crate::{manual, options};
 
 /// Command line client for LXD
 #[derive(Parser)]
@@ -122,14 +122,15 @@ fn only_named_command(line: &[OsString]) -> Option<clap::Command> {
     let (name, define) = DEFINITIONS.iter().find(|(name, _)| word == name)?;
     let named = |name: &'static str| clap::Command::default().name(name);
     let root = named("lxc").version(env!("CARGO_PKG_VERSION")).propagate_version(true);
-    Some(Global::augment_args(root).subcommand(with_help(define(named(name)))))
+    let command = manual::with_chapter(with_help(define(named(name))));
+    Some(Global::augment_args(root).subcommand(command))
 }
 
 /// Returns the definition of all commands.
 pub(crate) fn command() -> clap::Command {
     // In LXD, this option adds rare commands to the help, which always lists them here.
     let all = Arg::new("all").long("all").action(ArgAction::Help).hide(true);
-    Cli::command().arg(all).mut_subcommands(with_help)
+    Cli::command().arg(all).mut_subcommands(with_help).mut_subcommands(manual::with_chapter)
 }
 
 /// Returns the definition for a command line. With `--sub-commands`, the help includes that of all subcommands.

@@ -80,8 +80,7 @@ impl<'a> Console<'a> {
 
     /// Returns the address of the member that has responded.
     fn address(&self) -> anyhow::Result<Address> {
-        let first = || self.server.environment.addresses.first()?.parse().ok();
-        let address = self.client.address().or_else(first).ok_or_else(|| ErrorWithHint {
+        let address = self.client.public_address(&self.server).ok_or_else(|| ErrorWithHint {
             text: "The server does not listen on the network".to_owned(),
             hint: "Run \"lxc config set core.https_address=127.0.0.1:8443\" for a browser on this machine, \
                    or use \":8443\" for all addresses."

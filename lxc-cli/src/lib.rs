@@ -12,6 +12,7 @@ mod editor;
 mod error;
 mod json;
 mod list;
+mod manual;
 mod options;
 mod pairs;
 mod pattern;

@@ -1,6 +1,6 @@
-//! Builds the console in `OUT_DIR`, and writes the expression that embeds its compressed files.
+//! Builds the console and the manual in `OUT_DIR`, and writes the expressions that embed their compressed files.
 //!
-//! Without Node or the packages of npm, the console is left out with a warning. An error in its sources fails the build.
+//! Without Node or the packages of npm, both are left out with a warning. An error in their sources fails the build.
 
 #![allow(clippy::disallowed_methods, reason = "the build depends on its host")]
 
@@ -13,7 +13,9 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 
 const LOCK: &str = "package-lock.json";
-const SOURCES: [&str; 5] = ["build.mjs", "package.json", LOCK, "src", "tsconfig.json"];
+const SOURCES: [&str; 6] =
+    ["build.mjs", "manual.mjs", "package.json", LOCK, "src", "tsconfig.json"];
+const GUIDE: &str = "../../man/guide";
 const NODE_MIN: u32 = 18;
 
 const NO_TOOLS: &str = "lxd was built without its web console, because Node 18 or later or npm was missing; \
@@ -23,11 +25,19 @@ const NO_PACKAGES: &str = "lxd was built without its web console, because npm co
 
 fn main() -> io::Result<()> {
     let out = PathBuf::from(env::var_os("OUT_DIR").expect("cargo sets the directory"));
-    fs::write(out.join("bundle.rs"), build(&out)?)
+    let bundles = build(&out)?;
+
+    fs::write(out.join("console.rs"), bundles.console)?;
+    fs::write(out.join("manual.rs"), bundles.manual)
 }
 
-/// Returns the Rust expression of the bundle.
-fn build(out: &Path) -> io::Result<String> {
+/// The Rust expressions of the bundles.
+struct Bundles {
+    console: String,
+    manual: String,
+}
+
+fn build(out: &Path) -> io::Result<Bundles> {
     if !has_tools() {
         println!("cargo::rerun-if-env-changed=PATH");
         let path = env::var_os("PATH").unwrap_or_default();
@@ -48,15 +58,25 @@ fn build(out: &Path) -> io::Result<String> {
         return Ok(leave_out(NO_PACKAGES));
     }
 
-    let files = out.join("files");
-    create_empty(&files)?;
-    let mut node = Command::new("node");
-    if !node.arg("build.mjs").arg(&files).current_dir(&app).status()?.success() {
-        return Err(io::Error::other("the web console does not compile"));
-    }
+    let console = out.join("console");
+    generate(Command::new("node").arg("build.mjs").current_dir(&app), &console)?;
+    fs::write(console.join("licenses.txt"), licenses(&app.join("node_modules"))?)?;
 
-    fs::write(files.join("licenses.txt"), licenses(&app.join("node_modules"))?)?;
-    embed(&files)
+    watch(GUIDE);
+    let manual = out.join("manual");
+    let guide = fs::canonicalize(GUIDE)?;
+    generate(Command::new("node").arg("manual.mjs").arg(guide).current_dir(&app), &manual)?;
+
+    Ok(Bundles { console: embed(&console)?, manual: embed(&manual)? })
+}
+
+/// Runs a script that writes its files to a folder, which is its last argument.
+fn generate(script: &mut Command, folder: &Path) -> io::Result<()> {
+    create_empty(folder)?;
+    if script.arg(folder).status()?.success() {
+        return Ok(());
+    }
+    Err(io::Error::other(format!("{script:?} has failed")))
 }
 
 fn has_tools() -> bool {
@@ -68,10 +88,12 @@ fn has_tools() -> bool {
     major_version("node") >= Some(NODE_MIN) && major_version("npm").is_some()
 }
 
-fn leave_out(reason: &str) -> String {
+fn leave_out(reason: &str) -> Bundles {
     let level = if cfg!(feature = "required") { "error" } else { "warning" };
     println!("cargo::{level}={reason}");
-    format!("Bundle::Missing({reason:?})")
+
+    let missing = format!("Bundle::Missing({reason:?})");
+    Bundles { console: missing.clone(), manual: missing }
 }
 
 /// Installs the locked packages unless an earlier build has. Returns whether they are present.
@@ -102,7 +124,7 @@ fn install_packages(app: &Path) -> io::Result<bool> {
 /// Returns the licences and authors of all installed packages.
 fn licenses(modules: &Path) -> io::Result<String> {
     let mut text = String::from(
-        "The web console is built from the following packages. npm has their sources under the same names.\n",
+        "The web console and the manual are built with the following packages. npm has their sources under the same names.\n",
     );
 
     for path in files_in(modules)? {
@@ -121,11 +143,12 @@ fn embed(folder: &Path) -> io::Result<String> {
     for path in files_in(folder)? {
         let mut encoder = GzEncoder::new(Vec::new(), Compression::best());
         encoder.write_all(&fs::read(&path)?)?;
-        fs::write(path.with_added_extension("gz"), encoder.finish()?)?;
+        let gzip = path.with_added_extension("gz");
+        fs::write(&gzip, encoder.finish()?)?;
 
         let name = path.file_name().unwrap_or_default().to_string_lossy();
-        entries +=
-            &format!("File {{ name: {name:?}, gzip: include_bytes!(\"files/{name}.gz\") }},\n");
+        let gzip = gzip.to_string_lossy();
+        entries += &format!("File {{ name: {name:?}, gzip: include_bytes!({gzip:?}) }},\n");
     }
     Ok(format!("Bundle::Files(&[\n{entries}])"))
 }

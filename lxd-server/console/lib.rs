@@ -1,13 +1,16 @@
-//! The files of the web console, which `build.rs` builds from the TypeScript in `src/`.
+//! The files of the web console and of the manual, which `build.rs` builds from `src/` and `man/guide`.
 
 use std::io::{self, Read};
 
 use flate2::read::GzDecoder;
 
 /// The console of this build.
-pub static BUNDLE: Bundle = include!(concat!(env!("OUT_DIR"), "/bundle.rs"));
+pub static BUNDLE: Bundle = include!(concat!(env!("OUT_DIR"), "/console.rs"));
 
-/// The outcome of building the console.
+/// The manual of this build, as a site.
+pub static MANUAL: Bundle = include!(concat!(env!("OUT_DIR"), "/manual.rs"));
+
+/// The outcome of building the console or the manual.
 #[derive(Clone, Copy, Debug)]
 pub enum Bundle {
     Files(&'static [File]),
@@ -15,7 +18,7 @@ pub enum Bundle {
     Missing(&'static str),
 }
 
-/// A file of the console.
+/// A file of a bundle.
 #[derive(Debug)]
 pub struct File {
     pub name: &'static str,
@@ -25,7 +28,7 @@ pub struct File {
 impl File {
     /// Returns whether the name contains a hash of the content, as in `main-5QXJ2M7A.js`.
     pub fn is_immutable(&self) -> bool {
-        !["index.html", "licenses.txt"].contains(&self.name)
+        ![".html", ".json", ".txt"].iter().any(|extension| self.name.ends_with(extension))
     }
 
     /// Returns the original content.

@@ -182,6 +182,11 @@ impl Client {
         }
     }
 
+    /// Returns an address at which a browser reaches the server, also for a client of its Unix socket.
+    pub(crate) fn public_address(&self, server: &shared_api::server::Server) -> Option<Address> {
+        self.address().or_else(|| server.environment.addresses.first()?.parse().ok())
+    }
+
     /// Returns the certificate of the last connection if it is not the server's own, as behind a reverse proxy.
     pub(crate) fn front_certificate(
         &self,

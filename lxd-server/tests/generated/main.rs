@@ -15,6 +15,7 @@ mod lxd_keys;
 mod openapi;
 #[path = "../../../lxc-cli/tests/generated/render.rs"]
 mod render;
+mod site;
 
 use std::path::Path;
 

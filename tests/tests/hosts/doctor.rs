@@ -40,6 +40,9 @@ fn the_doctor_finds_every_problem_and_its_solution() -> Result<()> {
     first.lxc(&["storage", "create", "p1", "dir", "--all-members"])?;
     first.lxc(&["init", "demo:busybox", "web", "--target", "node4"])?;
     ensure!(first.sh("! lxc cluster doctor")?.starts_with("No instance has a backup\n"));
+    let explanation =
+        format!("See https://{}:8443/documentation/problems.html#backup-missing\n", first.address);
+    ensure!(first.sh("lxc cluster doctor 2>&1 || :")?.ends_with(&explanation));
     first.lxc(&["config", "set", "backups.expected=false"])?;
     ensure!(first.lxc(&["cluster", "doctor"])? == "No problems found\n");
 

@@ -6,7 +6,7 @@ use shared_api::{extensions, paths};
 
 use crate::context::Context;
 use crate::error::Exit;
-use crate::json;
+use crate::{json, manual};
 
 /// Find the problems of the cluster and their solutions
 #[derive(clap::Args)]
@@ -49,7 +49,10 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
     match arguments.format {
         Format::Json => ctx.ui.data(json::line(&findings)?)?,
         Format::Text if findings.is_empty() => ctx.ui.note("No problems found")?,
-        Format::Text => findings.iter().try_for_each(|finding| ctx.ui.data(finding))?,
+        Format::Text => {
+            findings.iter().try_for_each(|finding| ctx.ui.data(finding))?;
+            ctx.ui.remark(manual::explanations(&client, &findings).await?)?;
+        }
     }
     if findings.is_empty() { Ok(()) } else { Err(Exit(1).into()) }
 }

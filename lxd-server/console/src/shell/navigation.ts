@@ -42,6 +42,38 @@ const SETUP: Entry[] = [
   },
 ];
 
+/** The chapters of the manual, by the first part of the path of a page. */
+const CHAPTERS: Record<string, string> = {
+  "": "/documentation/monitoring.html",
+  activity: "/documentation/monitoring.html#read-the-history",
+  applications: "/documentation/compose.html",
+  backups: "/documentation/backups.html",
+  cluster: "/documentation/operating.html",
+  firewall: "/documentation/networks.html#filter-traffic",
+  groups: "/documentation/access.html#how-permissions-work",
+  identities: "/documentation/access.html",
+  images: "/documentation/images.html",
+  instances: "/documentation/containers.html",
+  networks: "/documentation/networks.html",
+  notifications: "/documentation/notifications.html",
+  policies: "/documentation/protection.html#how-policies-work",
+  pools: "/documentation/storage.html",
+  ports: "/documentation/publishing.html",
+  profiles: "/documentation/containers.html#share-settings-in-a-profile",
+  projects: "/documentation/projects.html",
+  protection: "/documentation/protection.html",
+  "provider-groups": "/documentation/access.html#set-up-single-sign-on",
+  selftest: "/documentation/monitoring.html#test-the-cluster",
+  settings: "/documentation/configuration.html#server",
+  targets: "/documentation/backups.html#use-a-backup-server",
+  volumes: "/documentation/storage.html#work-with-custom-volumes",
+};
+
+/** Returns the address at which the manual explains a page. */
+export function chapterOf(segment: string): string {
+  return CHAPTERS[segment] ?? "/documentation/console.html";
+}
+
 /** Returns the groups of entries that the caller may open. */
 export function visibleEntries(): Entry[][] {
   const tabs = settingsTabs();

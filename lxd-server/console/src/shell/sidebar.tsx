@@ -7,7 +7,7 @@ import { caller, logOut } from "../state/session";
 import { Button, IconButton } from "../ui/button";
 import { Icon } from "../ui/icon";
 import { HealthIndicator } from "./indicator";
-import { type Entry, visibleEntries } from "./navigation";
+import { chapterOf, type Entry, visibleEntries } from "./navigation";
 import { SearchField } from "./search";
 import { ThemePicker } from "./theme";
 
@@ -23,7 +23,8 @@ export function Brand(): JSX.Element {
 export function Sidebar(): JSX.Element {
   const [isOpen, setOpen] = useState(false);
   const address = useStore(route);
-  const section = `/ui/${useRoute().segments[0] ?? ""}`;
+  const segment = useRoute().segments[0] ?? "";
+  const section = `/ui/${segment}`;
   const { identity, server } = caller();
 
   useEffect(() => setOpen(false), [address]);
@@ -61,6 +62,14 @@ export function Sidebar(): JSX.Element {
         {visibleEntries().map((group) => (
           <ul key={group[0]?.href}>{group.map(item)}</ul>
         ))}
+        <ul>
+          <li>
+            <a href={chapterOf(segment)} target="_blank" rel="noopener">
+              <Icon name="info" />
+              Manual
+            </a>
+          </li>
+        </ul>
       </nav>
       <div class="account stack toolbar">
         <div>

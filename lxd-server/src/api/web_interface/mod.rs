@@ -1,4 +1,5 @@
 //! `/ui/`: the files of the console or of another web interface. They are public, because they include the login page.
+//! So is the manual at `/documentation/`.
 
 mod embedded;
 mod folder;
@@ -17,15 +18,19 @@ use shared_api::paths;
 
 const START: &str = "/ui/";
 const FILE: &str = "/ui/{*path}";
+const MANUAL: &str = "/documentation/";
+const MANUAL_FILE: &str = "/documentation/{name}";
 /// The page for all paths that name no file. Its script shows the view that belongs to the path.
 const INDEX: &str = "index.html";
 
-/// Adds the console to the API, or the web interface in `folder` instead.
+/// Adds the manual and the console to the API, or the web interface in `folder` instead of the console.
 pub fn with_web_interface(api: Router, folder: Option<PathBuf>) -> Router {
     let api = api.layer(middleware::map_response(isolate_downloads));
     folder
         .map_or_else(|| embedded::routes(web_console::BUNDLE), folder::routes)
         .route("/ui", get(async || Redirect::temporary(START)))
+        .merge(embedded::manual(web_console::MANUAL))
+        .route("/documentation", get(async || Redirect::temporary(MANUAL)))
         .fallback_service(api)
         .layer(middleware::from_fn(redirect_browsers))
 }

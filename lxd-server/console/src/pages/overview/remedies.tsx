@@ -31,7 +31,12 @@ export function Remedies({ finding }: { finding: Finding }): JSX.Element {
           {command && <code>{command}</code>}
         </small>
       ))}
-      <div class="row">{offers.map(({ control }) => control)}</div>
+      <div class="row">
+        {offers.map(({ control }) => control)}
+        <a href={`/documentation/problems.html#${finding.code}`} target="_blank" rel="noopener">
+          Explanation
+        </a>
+      </div>
     </>
   );
 }
