@@ -225,15 +225,15 @@ fn cancelled_copies_and_moves_leave_only_the_original() -> Result<()> {
         Ok(())
     };
 
-    // The daemon itself writes the files of a running move.
+    // The daemon itself writes the files of a running instance.
     lxc(&format!("storage set {POOL} rsync.bwlimit=1KiB"))?;
     cancel("move web --stateless --target node2", 0)?;
+    cancel("copy web copy --stateless --target node2", 0)?;
     lxc(&format!("storage unset {POOL} rsync.bwlimit"))?;
 
     // The receiver's tar never reads.
     other.sh(r"printf '#!/bin/sh\nexec tail -f /dev/null\n' >/run/tar && chmod +x /run/tar")?;
     other.sh("mount --bind /run/tar $(command -v tar)")?;
-    cancel("copy web copy --stateless --target node2", 1)?;
     cancel(&format!("storage volume move {POOL}/data {POOL}/data --destination-target node2"), 1)?;
 
     lxc(&format!("storage volume delete {POOL} data --target node1"))?;
