@@ -173,6 +173,9 @@ fn backups() -> Result<()> {
     let daemon = Daemon::start_ready(lost)?;
     cluster::bootstrap(lost)?;
     Page::named("backups")?.before("## Use a backup server")?.run(&rack.hosts)?;
+    // A scheduled backup of the database may list the restored copies, which have no backups.
+    lost.sh("lxc delete --force web3 && lxc storage volume delete local data2 && \
+        lxc backup create offsite --database")?;
     daemon.kill()?;
 
     fs::copy(lost.folder.join("home/password.txt"), new.folder.join("home/password.txt"))?;
