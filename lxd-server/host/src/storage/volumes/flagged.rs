@@ -1,4 +1,4 @@
-//! The entries of a volume that have [flags](super::tree::flags), which `cp`, `tar` and restic lose.
+//! The entries of a volume that have [flags], which `cp`, `tar` and restic lose.
 //!
 //! Their list accompanies the files, and is applied last, because protected files can no longer be changed.
 

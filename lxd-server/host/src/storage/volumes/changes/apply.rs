@@ -43,7 +43,7 @@ pub(crate) fn section(
     admitted_changes(tree, shared, incomplete, from, &mut |_| Ok(true))
 }
 
-/// Like [`section`], but skips the changes that `admit` does not want, and ends with its errors.
+/// Like [`section()`], but skips the changes that `admit` does not want, and ends with its errors.
 pub(crate) fn admitted_changes(
     tree: &Tree,
     mut shared: Shared,
