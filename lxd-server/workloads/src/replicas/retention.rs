@@ -8,7 +8,7 @@ use lxd_member::db::Tx;
 use lxd_member::db::tables::instances::State;
 use lxd_member::db::tables::replicas::{self, Replica};
 use lxd_member::db::tables::volumes::{self, Volume};
-use lxd_member::error::{Error, Kind, Result};
+use lxd_member::error::{Error, Result};
 use lxd_member::peers::lookup::{self, OtherMember};
 use lxd_resources::pools::{mounted_pool, require_data};
 use serde::{Deserialize, Serialize};
@@ -130,11 +130,7 @@ async fn is_held(ctx: &Context, volume: VolumeId, replicas: &[Replica]) -> Resul
 
 /// Returns the reason why another member lacks the data in question.
 async fn ask(member: &OtherMember, question: Question) -> Result<Option<String>> {
-    match member.remote.post(paths::INTERNAL_COPIES, &question).await {
-        // A member of an earlier release cannot check its disks.
-        Err(error) if error.kind == Kind::NotFound => Ok(None),
-        answer => answer,
-    }
+    member.remote.post(paths::INTERNAL_COPIES, &question).await
 }
 
 /// Returns the reason why the data of a volume is not usable on this host.
