@@ -133,6 +133,8 @@ impl<'a> Writer<'a> {
         self.scene.repository.restic(&[
             "restore",
             "latest",
+            "--tag",
+            "type=instance",
             "--target",
             &text,
             "--include",
