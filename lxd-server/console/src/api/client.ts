@@ -16,11 +16,18 @@ export class ApiError extends Error {
   }
 }
 
+declare const CHECKED: unique symbol;
+
+/** A body that has passed `checked`. */
+export interface JsonBody {
+  readonly [CHECKED]: true;
+}
+
 export interface ApiRequest {
   method: "GET" | "HEAD" | "POST" | "PUT" | "PATCH" | "DELETE";
   url: string;
   /** A blob is sent as it is, and everything else as JSON. */
-  body?: object;
+  body?: Blob | JsonBody;
   headers?: Record<string, string>;
   signal?: AbortSignal;
   /** Receives the number of bytes of a blob that have been sent. */

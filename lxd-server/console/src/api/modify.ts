@@ -1,20 +1,24 @@
+import type { RouteUrl } from "../lib/url";
 import { call, hasStatus, read } from "./client";
+import { type Body, type Exact, type RouteFor, unchecked } from "./routes";
 
 const ATTEMPTS = 3;
 
 /** Sends a `PATCH` that depends on the present object, without overwriting a concurrent change. */
-export async function modify<T>(
-  address: string,
-  patch: (present: T) => object,
-  attempts: number = ATTEMPTS,
+export async function modify<T, R extends RouteFor<"PATCH">, B extends Body<"PATCH", R>>(
+  address: RouteUrl<R>,
+  patch: (present: T) => Exact<B, Body<"PATCH", R>>,
 ): Promise<void> {
-  const { data, etag } = await read<T>(address);
-  try {
-    await call({ method: "PATCH", url: address, body: patch(data), headers: { "If-Match": etag } });
-  } catch (error) {
-    if (attempts === 1 || !hasStatus(error, 412)) {
-      throw error;
+  for (let attempt = 1; ; attempt++) {
+    const { data, etag } = await read<T>(address);
+    const body = unchecked(patch(data));
+    try {
+      await call({ method: "PATCH", url: address, body, headers: { "If-Match": etag } });
+      return;
+    } catch (error) {
+      if (attempt === ATTEMPTS || !hasStatus(error, 412)) {
+        throw error;
+      }
     }
-    await modify(address, patch, attempts - 1);
   }
 }

@@ -51,8 +51,8 @@ export interface Channels {
 }
 
 /** Starts a terminal or a screen, and connects to its operation. */
-export async function openChannels(address: string, body: object): Promise<Channels> {
-  const { data: operation } = await call<Operation>({ method: "POST", url: address, body });
+export async function openChannels(request: ApiRequest): Promise<Channels> {
+  const { data: operation } = await call<Operation>(request);
   const secrets = operation.metadata?.fds as Record<"0" | "control", string>;
   const open = (secret: string): WebSocket =>
     openSocket(path`/1.0/operations/${operation.id}/websocket?secret=${secret}`);

@@ -5,6 +5,7 @@ import { passesChecks } from "../actions/checks";
 import { hasStatus, read } from "../api/client";
 import { events } from "../api/events";
 import { perform } from "../api/operations";
+import { unchecked } from "../api/routes";
 import { messageOf } from "../lib/format";
 import { reload } from "../state/query";
 import { notify } from "../ui/toasts";
@@ -120,7 +121,7 @@ function unlessInvalid(parse: () => Draft): Draft | undefined {
 }
 
 /** Saves a draft, or returns the version that has replaced its base in the meantime. */
-async function replace(address: string, base: Version, body: Draft): Promise<Version | undefined> {
+async function replace(address: string, base: Version, draft: Draft): Promise<Version | undefined> {
   const current = async (): Promise<Version> => {
     const { data, etag } = await read<Draft>(address);
     return { draft: pick(data, Object.keys(base.draft)), etag };
@@ -133,6 +134,7 @@ async function replace(address: string, base: Version, body: Draft): Promise<Ver
   }
 
   try {
+    const body = unchecked(draft);
     await perform({ method: "PUT", url: address, body, headers: { "If-Match": before.etag } });
     return undefined;
   } catch (failure) {

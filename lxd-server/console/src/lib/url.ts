@@ -1,16 +1,32 @@
 export type Params = Record<string, string | number | boolean | undefined>;
 
+declare const ROUTE: unique symbol;
+
+/** A URL whose type names its route in the API, such as `/1.0/profiles/{name}`. */
+export type RouteUrl<R extends string> = string & { readonly [ROUTE]: R };
+
+type WithParams<U extends string> = U extends RouteUrl<string> ? U : RouteUrl<U>;
+
 /** A tag for templates that escapes each value as one segment of a path. */
-export function path(parts: TemplateStringsArray, ...values: string[]): string {
+export function path(parts: { raw: readonly string[] }, ...values: string[]): string {
   return String.raw(parts, ...values.map(encodeURIComponent));
 }
 
 /** Appends the parameters that have a value. */
-export function url(base: string, params: Params): string {
+export function url<U extends string>(base: U, params: Params): WithParams<U> {
   const pairs = Object.entries(params).flatMap(([name, value]) =>
     value ? [`${name}=${encodeURIComponent(value)}`] : [],
   );
-  return pairs.length === 0 ? base : `${base}${base.includes("?") ? "&" : "?"}${pairs.join("&")}`;
+  const query = pairs.length === 0 ? "" : `${base.includes("?") ? "&" : "?"}${pairs.join("&")}`;
+  return (base + query) as WithParams<U>;
+}
+
+/** Appends a path to a URL without parameters. */
+export function subpath<R extends string, P extends string>(
+  base: RouteUrl<R>,
+  part: P | undefined,
+): RouteUrl<`${R}${P}`> {
+  return (base + (part ?? "")) as RouteUrl<`${R}${P}`>;
 }
 
 export interface Address {

@@ -2,9 +2,10 @@
 
 import { everywhere, hasStatus, read } from "../api/client";
 import type { ApiEvent } from "../api/events";
+import { endpoint } from "../api/routes";
 import type { Instance, InstanceFull } from "../api/types";
 import { useStore } from "../lib/store";
-import { parseAddress, path, url } from "../lib/url";
+import { parseAddress, type RouteUrl, subpath, url } from "../lib/url";
 import { Query, type Result, useQuery } from "./query";
 import { withRights } from "./rights";
 
@@ -33,8 +34,11 @@ export interface InstanceName {
 /** An instance whose state may not have arrived yet. */
 export type ListedInstance = Instance & Partial<Pick<InstanceFull, "state">>;
 
-export function instanceUrl({ name, project }: InstanceName, below = ""): string {
-  return url(path`/1.0/instances/${name}` + below, { project });
+export function instanceUrl<P extends string = "">(
+  { name, project }: InstanceName,
+  part?: P,
+): RouteUrl<`/1.0/instances/{name}${NoInfer<P>}`> {
+  return url(subpath(endpoint("/1.0/instances/{name}", name), part), { project });
 }
 
 /** Returns the URL of an instance with its state, its snapshots and the caller's rights. */

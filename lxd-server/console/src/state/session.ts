@@ -2,6 +2,7 @@
 
 import { call, hasStatus, isSuspended, read, rejectedToken, TOKEN_KEY } from "../api/client";
 import { connectEvents, events } from "../api/events";
+import { checked } from "../api/routes";
 import type { IdentityInfo, Invitation, Server, Session } from "../api/types";
 import { messageOf } from "../lib/format";
 import { Store } from "../lib/store";
@@ -182,23 +183,27 @@ function follow(token: string | null): void {
 }
 
 async function welcome(secret: string): Promise<void> {
-  const { data: invitation } = await call<Invitation>({
-    method: "POST",
-    url: "/1.0/auth/invitations/check",
-    body: { secret },
-    anonymous: true,
-  });
+  const { data: invitation } = await call<Invitation>(
+    checked({
+      method: "POST",
+      url: "/1.0/auth/invitations/check",
+      body: { secret },
+      anonymous: true,
+    }),
+  );
   session.set({ phase: "invited", invitation });
 }
 
 /** Opens a session, and returns its token. */
 async function open(body: Credentials): Promise<string> {
-  const { data } = await call<Session>({
-    method: "POST",
-    url: "/1.0/auth/sessions",
-    body,
-    anonymous: true,
-  });
+  const { data } = await call<Session>(
+    checked({
+      method: "POST",
+      url: "/1.0/auth/sessions",
+      body,
+      anonymous: true,
+    }),
+  );
   keep(data.token, data.read_only);
   return data.token;
 }

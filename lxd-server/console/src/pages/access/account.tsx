@@ -2,7 +2,8 @@
 
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
-import { call } from "../../api/client";
+import { type ApiRequest, call } from "../../api/client";
+import { checked } from "../../api/routes";
 import { date } from "../../lib/format";
 import { useStore } from "../../lib/store";
 import { caller, identify, session } from "../../state/session";
@@ -50,7 +51,8 @@ function PasswordCard({ onChanged }: { onChanged: () => void }): JSX.Element {
   const [password, setPassword] = useState("");
   const [wanted, setWanted] = useState("");
   const send = async (): Promise<void> => {
-    await change("password", { password, new_password: wanted }, "Password changed");
+    const body = { password, new_password: wanted };
+    await change(checked({ method: "PUT", url: "/1.0/auth/password", body }), "Password changed");
     onChanged();
   };
 
@@ -72,7 +74,10 @@ function CodesCard({ isOn }: { isOn: boolean }): JSX.Element {
   const [code, setCode] = useState("");
   const wanted = isOn ? "off" : "on";
   const send = (): Promise<void> =>
-    change("totp", { password, secret, code }, `One-time codes switched ${wanted}`);
+    change(
+      checked({ method: "PUT", url: "/1.0/auth/totp", body: { password, secret, code } }),
+      `One-time codes switched ${wanted}`,
+    );
 
   return (
     <Card
@@ -113,8 +118,8 @@ function Enrolment({ secret }: { secret: string }): JSX.Element {
   );
 }
 
-async function change(credential: "password" | "totp", body: object, done: string): Promise<void> {
-  await call({ method: "PUT", url: `/1.0/auth/${credential}`, body });
+async function change(request: ApiRequest, done: string): Promise<void> {
+  await call(request);
   notify("good", `${done}. Your other sessions have ended.`);
   await identify();
 }

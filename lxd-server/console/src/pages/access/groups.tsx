@@ -1,6 +1,7 @@
 import type { JSX } from "preact";
 import type { Action } from "../../actions/action";
 import { ActionButton } from "../../actions/dialog";
+import { checked } from "../../api/routes";
 import type { AuthGroup, IdentityProviderGroup } from "../../api/types";
 import { type DraftProps, StandardForm } from "../../editor/form";
 import { lxc } from "../../lib/command";
@@ -91,14 +92,21 @@ export function MembershipForm(props: DraftProps): JSX.Element {
   );
 }
 
-function create(title: string, noun: string, url: string): Action<{ name: string }> {
+function create(
+  title: string,
+  noun: string,
+  url: "/1.0/auth/groups" | "/1.0/auth/identity-provider-groups",
+): Action<{ name: string }> {
   return {
     title,
     verb: "Create",
     initial: { name: "" },
     form: ({ bind }) => <TextField label="Name" required {...bind("name")} />,
     steps: ({ name }) => [
-      { command: lxc(`${noun} create`, [name]), request: { method: "POST", url, body: { name } } },
+      {
+        command: lxc(`${noun} create`, [name]),
+        request: checked({ method: "POST", url, body: { name } }),
+      },
     ],
   };
 }

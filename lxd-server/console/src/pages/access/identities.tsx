@@ -1,6 +1,7 @@
 import type { JSX } from "preact";
 import type { Action, Step } from "../../actions/action";
 import { ActionButton } from "../../actions/dialog";
+import { checked, endpoint } from "../../api/routes";
 import type { Identity, IdentityBearerToken, LoginLink } from "../../api/types";
 import { lxc } from "../../lib/command";
 import { date } from "../../lib/format";
@@ -127,14 +128,18 @@ const create: Action<
   steps: ({ name, method, groups, expiry }) => [
     {
       command: lxc("auth identity create", [`${method}/${name}`], { group: groups }),
-      request: {
-        method: "POST",
-        url: path`/1.0/auth/identities/${method}`,
-        body:
-          method === "tls"
-            ? { name, groups, token: true }
-            : { name, groups, type: "Client token bearer" },
-      },
+      request:
+        method === "tls"
+          ? checked({
+              method: "POST",
+              url: "/1.0/auth/identities/tls",
+              body: { name, groups, token: true },
+            })
+          : checked({
+              method: "POST",
+              url: "/1.0/auth/identities/bearer",
+              body: { name, groups, type: "Client token bearer" },
+            }),
     },
     ...(method === "bearer" ? [issueStep(name, expiry)] : []),
   ],
@@ -168,11 +173,11 @@ function issue(name: string): Action<{ expiry: string }, IdentityBearerToken> {
 function issueStep(name: string, expiry: string): Step {
   return {
     command: lxc("auth identity token issue", [`bearer/${name}`], { expiry }),
-    request: {
+    request: checked({
       method: "POST",
-      url: path`/1.0/auth/identities/bearer/${name}/token`,
+      url: endpoint("/1.0/auth/identities/{method}/{name}/token", "bearer", name),
       body: { expiry },
-    },
+    }),
   };
 }
 
@@ -211,7 +216,7 @@ function loginLink(item: Identity): Action<object, LoginLink> {
     steps: () => [
       {
         command: lxc("webui", [], { identity }),
-        request: { method: "POST", url: "/1.0/auth/login-links", body: { identity } },
+        request: checked({ method: "POST", url: "/1.0/auth/login-links", body: { identity } }),
       },
     ],
     result: ({ secret, expires_at }) => (

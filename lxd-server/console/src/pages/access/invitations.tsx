@@ -2,6 +2,7 @@
 
 import type { JSX } from "preact";
 import type { Action, Form } from "../../actions/action";
+import { checked } from "../../api/routes";
 import type { Invitation } from "../../api/types";
 import { lxc } from "../../lib/command";
 import { date } from "../../lib/format";
@@ -46,7 +47,11 @@ export const invite: Action<Colleague, Invitation> = {
     return [
       {
         command: lxc("auth invite", [name], { role, project }),
-        request: { method: "POST", url: "/1.0/auth/invitations", body: { name, role, project } },
+        request: checked({
+          method: "POST",
+          url: "/1.0/auth/invitations",
+          body: { name, role, project },
+        }),
       },
     ];
   },

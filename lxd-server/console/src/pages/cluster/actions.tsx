@@ -2,6 +2,7 @@ import type { JSX } from "preact";
 import { useEffect } from "preact/hooks";
 import type { Action } from "../../actions/action";
 import { ActionButton } from "../../actions/dialog";
+import { checked, endpoint } from "../../api/routes";
 import type { EvacuationStep, JoinToken, JoinTokenMetadata, Member } from "../../api/types";
 import { lxc } from "../../lib/command";
 import { bytes, date, qualified } from "../../lib/format";
@@ -44,11 +45,11 @@ export const addMember: Action<
   steps: ({ name, domain, witness }) => [
     {
       command: lxc("cluster add", [name], { "failure-domain": domain, witness }),
-      request: {
+      request: checked({
         method: "POST",
         url: "/1.0/cluster/members",
         body: { server_name: name, failure_domain: domain, witness },
-      },
+      }),
     },
   ],
   result: ({ serverName, fingerprint, addresses, secret, expiresAt }, { witness }) => {
@@ -125,11 +126,11 @@ function evacuate(member: string): Action<{ mode: string; shown?: string }> {
         : [
             {
               command: lxc("cluster evacuate", [member], { action: mode }),
-              request: {
+              request: checked({
                 method: "POST",
-                url: path`/1.0/cluster/members/${member}/state`,
+                url: endpoint("/1.0/cluster/members/{name}/state", member),
                 body: { action: "evacuate", mode },
-              },
+              }),
             },
           ],
   };
@@ -144,11 +145,11 @@ function restore(member: string): Action {
     steps: () => [
       {
         command: lxc("cluster restore", [member]),
-        request: {
+        request: checked({
           method: "POST",
-          url: path`/1.0/cluster/members/${member}/state`,
+          url: endpoint("/1.0/cluster/members/{name}/state", member),
           body: { action: "restore" },
-        },
+        }),
       },
     ],
   };

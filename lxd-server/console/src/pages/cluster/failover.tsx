@@ -3,6 +3,7 @@
 import type { JSX } from "preact";
 import { useEffect } from "preact/hooks";
 import type { Action, Form } from "../../actions/action";
+import { checked } from "../../api/routes";
 import type { PlannedFailover } from "../../api/types";
 import { lxc } from "../../lib/command";
 import { count, qualified } from "../../lib/format";
@@ -52,11 +53,11 @@ export function failOver(
               command: instance
                 ? lxc("protect failover", [instance.name], { force, project })
                 : lxc("protect failover", [], { member, force }),
-              request: {
+              request: checked({
                 method: "POST",
                 url: url(FAILOVER, { project }),
                 body: { ...subject, force },
-              },
+              }),
             },
           ]
         : [],

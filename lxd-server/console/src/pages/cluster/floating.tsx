@@ -4,6 +4,7 @@ import type { JSX } from "preact";
 import { type Action, runStep, type Step } from "../../actions/action";
 import { ActionButton } from "../../actions/dialog";
 import { read } from "../../api/client";
+import { checked, endpoint } from "../../api/routes";
 import type { LoginLink, Member, Network } from "../../api/types";
 import { type Config, isOn } from "../../editor/document";
 import { assignments, lxc } from "../../lib/command";
@@ -147,11 +148,11 @@ function addAddress(
     steps: ({ address, network }) => [
       {
         command: lxc("network forward create", [network, address.trim(), ...assignments(config)]),
-        request: {
+        request: checked({
           method: "POST",
-          url: path`/1.0/networks/${network}/forwards`,
+          url: endpoint("/1.0/networks/{name}/forwards", network),
           body: { listen_address: address.trim(), config },
-        },
+        }),
       },
     ],
   };
@@ -163,11 +164,11 @@ function removeAddress({
   config,
   ports,
 }: FloatingAddress): Action {
-  const url = path`/1.0/networks/${network}/forwards/${address}`;
+  const url = endpoint("/1.0/networks/{name}/forwards/{address}", network, address);
   const isShared = ports.length > 0 || Boolean(config.target_address);
   const unset: Step = {
     command: lxc("network forward unset", [network, address, API_KEY]),
-    request: { method: "PATCH", url, body: { config: { [API_KEY]: "" } } },
+    request: checked({ method: "PATCH", url, body: { config: { [API_KEY]: "" } } }),
   };
   const deletion: Step = {
     command: lxc("network forward delete", [network, address]),
@@ -197,7 +198,7 @@ function logInAt(origin: string): Action<object, LoginLink> {
     steps: () => [
       {
         command: lxc("webui"),
-        request: { method: "POST", url: "/1.0/auth/login-links", body: {} },
+        request: checked({ method: "POST", url: "/1.0/auth/login-links", body: {} }),
       },
     ],
     result: ({ secret, expires_at }) => (

@@ -4,6 +4,7 @@ import type { JSX } from "preact";
 import type { Action } from "../../actions/action";
 import { ActionButton } from "../../actions/dialog";
 import { perform, type Report } from "../../api/operations";
+import { type Body, checked } from "../../api/routes";
 import type { Remedy } from "../../api/types";
 import { lxc } from "../../lib/command";
 import { date, sentence } from "../../lib/format";
@@ -110,9 +111,9 @@ const selftest: Action<Options> = {
   },
 };
 
-async function run(body: object, show: Report): Promise<void> {
+async function run(body: Body<"POST", "/1.0/cluster/selftest">, show: Report): Promise<void> {
   latest.set(undefined);
-  const request = { method: "POST", url: "/1.0/cluster/selftest", body } as const;
+  const request = checked({ method: "POST", url: "/1.0/cluster/selftest", body });
   const { report } = (await perform(request, show)) as { report: TestReport };
 
   latest.set(report);

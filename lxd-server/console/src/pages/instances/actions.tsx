@@ -2,6 +2,7 @@ import type { JSX } from "preact";
 import type { Action, Step } from "../../actions/action";
 import { ActionButton } from "../../actions/dialog";
 import type { ApiRequest } from "../../api/client";
+import { checked } from "../../api/routes";
 import type { Instance } from "../../api/types";
 import { lxc } from "../../lib/command";
 import { count, qualified, sentence } from "../../lib/format";
@@ -92,11 +93,11 @@ function moveStep(instance: Instance, { target, restart }: MoveValues): Step {
   const live = isRunning && instance.type === "virtual-machine" && !restart;
   return {
     command: lxc("move", [name], { target, stateless: isRunning && !live, project }),
-    request: {
+    request: checked({
       method: "POST",
       url: url(instanceUrl(instance), { target }),
       body: { name, migration: true, live },
-    },
+    }),
   };
 }
 
@@ -105,11 +106,11 @@ export function stateRequest(
   action: Power | "unfreeze",
   force = false,
 ): ApiRequest {
-  return {
+  return checked({
     method: "PUT",
     url: instanceUrl(instance, "/state"),
     body: { action, force, timeout: SHUTDOWN_SECONDS },
-  };
+  });
 }
 
 function power(action: Power, instances: Instance[]): Action<{ force: boolean }> {

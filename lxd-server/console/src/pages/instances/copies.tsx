@@ -5,6 +5,7 @@ import type { Action, Step } from "../../actions/action";
 import { type ApiRequest, hasStatus, read } from "../../api/client";
 import { downloadAdvice, saveAs } from "../../api/download";
 import { perform, type Report } from "../../api/operations";
+import { checked } from "../../api/routes";
 import type { Instance } from "../../api/types";
 import { lxc } from "../../lib/command";
 import { messageOf, qualified } from "../../lib/format";
@@ -33,7 +34,7 @@ export function clone(instance: Instance): Action<CloneValues> {
       target,
       project,
     }),
-    request: {
+    request: checked({
       method: "POST",
       url: url("/1.0/instances", { project, target }),
       body: {
@@ -42,7 +43,7 @@ export function clone(instance: Instance): Action<CloneValues> {
         ephemeral: instance.ephemeral,
         source: { type: "copy", source: instance.name, instance_only: !snapshots },
       },
-    },
+    }),
     locksForm: true,
   });
 
@@ -162,7 +163,7 @@ function start(instance: InstanceName): Step {
 }
 
 function renameRequest(instance: InstanceName, name: string): ApiRequest {
-  return { method: "POST", url: instanceUrl(instance), body: { name } };
+  return checked({ method: "POST", url: instanceUrl(instance), body: { name } });
 }
 
 /** Renames a running instance. After a failure, it runs with its former name. */

@@ -2,11 +2,14 @@
 
 import RFB from "@novnc/novnc";
 import { openChannels } from "../../api/operations";
+import { checked } from "../../api/routes";
 import { instanceUrl } from "../../state/instances";
 import type { Connect } from "./display";
 
 export const connect: Connect = async (element, instance, report) => {
-  const { data, control } = await openChannels(instanceUrl(instance, "/console"), { type: "vnc" });
+  const { data, control } = await openChannels(
+    checked({ method: "POST", url: instanceUrl(instance, "/console"), body: { type: "vnc" } }),
+  );
   const screen = new RFB(element, data);
   screen.scaleViewport = true;
   screen.background = "black";

@@ -1,6 +1,7 @@
 import type { JSX } from "preact";
 import type { Action, Step } from "../../actions/action";
 import { ActionButton } from "../../actions/dialog";
+import { checked } from "../../api/routes";
 import type { Instance, InstanceSnapshot } from "../../api/types";
 import { lxc } from "../../lib/command";
 import { date, qualified } from "../../lib/format";
@@ -79,11 +80,11 @@ export function createSnapshot(instances: Instance[]): Action<{ name: string }> 
         id: instanceKey(one),
         subject: subjectOf(one, instances),
         command: lxc("snapshot", [one.name, name.trim()].filter(Boolean), { project: one.project }),
-        request: {
+        request: checked({
           method: "POST",
           url: instanceUrl(one, "/snapshots"),
           body: { name: name.trim(), disk_volumes_mode: WITH_VOLUMES },
-        },
+        }),
       })),
   };
 }
@@ -97,11 +98,11 @@ function restore(instance: Instance, snapshot: InstanceSnapshot): Action<{ mode:
       "disk-volumes": mode,
       project: instance.project,
     }),
-    request: {
+    request: checked({
       method: "PUT",
       url: instanceUrl(instance),
       body: { restore: name, restore_disk_volumes_mode: mode },
-    },
+    }),
   });
 
   return {

@@ -4,6 +4,7 @@ import type { JSX } from "preact";
 import type { Action, Step } from "../../actions/action";
 import { ActionButton } from "../../actions/dialog";
 import { modify } from "../../api/modify";
+import { checked } from "../../api/routes";
 import type { Instance } from "../../api/types";
 import type { Config } from "../../editor/document";
 import { useInheritance } from "../../editor/inheritance";
@@ -116,7 +117,7 @@ function change(instance: Instance, config: Config): Step {
     command: lxc("config set", [instance.name, ...assignments(config)], {
       project: instance.project,
     }),
-    request: { method: "PATCH", url: instanceUrl(instance), body: { config } },
+    request: checked({ method: "PATCH", url: instanceUrl(instance), body: { config } }),
   };
 }
 
@@ -164,7 +165,7 @@ function editData(instance: Instance): Action<{ data: string }> {
       ? " The present data comes from a profile, which applies while this field is empty."
       : "";
   const save = (data: string): Promise<void> =>
-    modify<Instance>(instanceUrl(instance), (stored) => {
+    modify(instanceUrl(instance), (stored: Instance) => {
       if (![present, data].includes(stored.expanded_config?.[key] ?? "")) {
         throw new Error(
           "Not saved, because the data was changed in the meantime. Copy your text, and open this dialog again.",

@@ -3,6 +3,7 @@
 import { FitAddon } from "@xterm/addon-fit";
 import { Terminal } from "@xterm/xterm";
 import { type Channels, openChannels } from "../../api/operations";
+import { checked } from "../../api/routes";
 import { instanceUrl } from "../../state/instances";
 import type { Connect, Connection, Phase } from "./display";
 
@@ -10,21 +11,33 @@ const SHELL = ["sh", "-c", "command -v bash >/dev/null && exec bash -l; exec sh 
 const SIZE = { width: 80, height: 24 };
 
 export const shell: Connect = async (element, instance, report) => {
-  const channels = await openChannels(instanceUrl(instance, "/exec"), {
-    command: SHELL,
-    environment: { TERM: "xterm-256color" },
-    interactive: true,
-    "wait-for-websocket": true,
-    ...SIZE,
-  });
+  const channels = await openChannels(
+    checked({
+      method: "POST",
+      url: instanceUrl(instance, "/exec"),
+      body: {
+        command: SHELL,
+        environment: { TERM: "xterm-256color" },
+        interactive: true,
+        "wait-for-websocket": true,
+        ...SIZE,
+      },
+    }),
+  );
   return attach(element, channels, report);
 };
 
 export const serial: Connect = async (element, instance, report) => {
-  const channels = await openChannels(instanceUrl(instance, "/console"), {
-    type: "console",
-    ...SIZE,
-  });
+  const channels = await openChannels(
+    checked({
+      method: "POST",
+      url: instanceUrl(instance, "/console"),
+      body: {
+        type: "console",
+        ...SIZE,
+      },
+    }),
+  );
   return attach(element, channels, report, "Press Enter if no prompt appears.\r\n");
 };
 

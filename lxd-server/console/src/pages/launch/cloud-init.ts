@@ -1,9 +1,9 @@
 // The configuration that gives SSH keys and data to cloud-init, and the saved keys of projects.
 
 import type { Step } from "../../actions/action";
+import { checked, endpoint } from "../../api/routes";
 import type { Config } from "../../editor/document";
 import { assignments, lxc } from "../../lib/command";
-import { path } from "../../lib/url";
 import { type NamedKeys, parseKeys } from "./public-keys";
 
 export const SAVED_KEY = "user.ssh-key.";
@@ -57,7 +57,11 @@ export function saveKeys(project: string, { pasted, save }: KeyChoice): Step[] {
   return [
     {
       command: lxc("project set", [project, ...assignments(config)]),
-      request: { method: "PATCH", url: path`/1.0/projects/${project}`, body: { config } },
+      request: checked({
+        method: "PATCH",
+        url: endpoint("/1.0/projects/{name}", project),
+        body: { config },
+      }),
     },
   ];
 }

@@ -2,9 +2,10 @@
 
 import type { Step } from "../../actions/action";
 import { allOrNothing } from "../../actions/undo";
+import { type Body, checked, endpoint } from "../../api/routes";
 import type { Config, Devices } from "../../editor/document";
 import { assignments, type Flags, filled, lxc } from "../../lib/command";
-import { path, url } from "../../lib/url";
+import { subpath, url } from "../../lib/url";
 
 /** The values of the form. An empty one leaves the decision to the profiles or the server. */
 export interface Settings {
@@ -104,7 +105,7 @@ export function flagsOf(settings: Settings, config: Config): Flags {
 export interface NewInstance {
   name: string;
   type: string;
-  source: object;
+  source: Body<"POST", "/1.0/instances">["source"];
   config: Config;
   devices: Devices;
   start: boolean;
@@ -116,22 +117,22 @@ export function creation(
   { project, target, profiles }: Settings,
   { start, ...instance }: NewInstance,
 ): Step {
-  const address = path`/1.0/instances/${instance.name}`;
+  const address = endpoint("/1.0/instances/{name}", instance.name);
   const create: Step = {
     command,
-    request: {
+    request: checked({
       method: "POST",
       url: url("/1.0/instances", { project, target }),
       body: { ...instance, profiles },
-    },
+    }),
   };
   const run: Step = {
     command: lxc("start", [instance.name], { project }),
-    request: {
+    request: checked({
       method: "PUT",
-      url: url(`${address}/state`, { project }),
+      url: url(subpath(address, "/state"), { project }),
       body: { action: "start" },
-    },
+    }),
   };
   const undo = { method: "DELETE", url: url(address, { project }) } as const;
   return start ? allOrNothing([{ ...create, undo }, run], command) : create;

@@ -3,6 +3,7 @@
 import type { JSX } from "preact";
 import type { Action, Form, Step } from "../../actions/action";
 import type { ApiRequest } from "../../api/client";
+import { checked } from "../../api/routes";
 import type { Member } from "../../api/types";
 import type { Config } from "../../editor/document";
 import { assignments, filled, lxc } from "../../lib/command";
@@ -105,11 +106,12 @@ function creation(project: string, hosts: Member[], values: Values): Step {
   const config = hasParent(values) ? { parent: values.parent.trim() } : sharedKeys(values);
   const isPerMember = hasParent(values) && hosts.length > 0;
 
-  const post = (keys: Config, target?: string): ApiRequest => ({
-    method: "POST",
-    url: url("/1.0/networks", { project, target }),
-    body: { name, type, config: keys },
-  });
+  const post = (keys: Config, target?: string): ApiRequest =>
+    checked({
+      method: "POST",
+      url: url("/1.0/networks", { project, target }),
+      body: { name, type, config: keys },
+    });
   const command = lxc("network create", [name, ...assignments(config)], {
     type,
     "all-members": isPerMember,

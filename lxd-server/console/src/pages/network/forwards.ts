@@ -3,10 +3,11 @@
 import type { Step } from "../../actions/action";
 import { call, read } from "../../api/client";
 import { modify } from "../../api/modify";
+import { checked, endpoint } from "../../api/routes";
 import type { Network } from "../../api/types";
 import { isOn } from "../../editor/document";
 import { assignments, lxc } from "../../lib/command";
-import { path, url } from "../../lib/url";
+import { type RouteUrl, url } from "../../lib/url";
 import type { Forward, ForwardPort, Networking } from "./networking";
 
 /** Returns the member to which a forward is bound. Floating addresses and those of OVN have none. */
@@ -43,11 +44,14 @@ export function createForward(project: string, forward: Forward): Step {
 
   return {
     command: commands.join("\n"),
-    request: {
+    request: checked({
       method: "POST",
-      url: url(path`/1.0/networks/${network}/forwards`, { project, target: memberOf(forward) }),
+      url: url(endpoint("/1.0/networks/{name}/forwards", network), {
+        project,
+        target: memberOf(forward),
+      }),
       body: { listen_address, config, ports },
-    },
+    }),
   };
 }
 
@@ -63,7 +67,7 @@ export function addPort(project: string, forward: Forward, port: ForwardPort): S
   return {
     command: command(project, forward, "port add", operands.filter(Boolean)),
     request: () =>
-      modify<Forward>(forwardUrl(project, forward), ({ ports }) => ({ ports: [...ports, port] })),
+      modify(forwardUrl(project, forward), ({ ports }: Forward) => ({ ports: [...ports, port] })),
   };
 }
 
@@ -75,11 +79,15 @@ export function removePort(project: string, forward: Forward, port?: ForwardPort
   const removal: Step = port
     ? {
         command: command(project, forward, "port remove", [port.protocol, port.listen_port]),
-        request: () => modify<Forward>(address, ({ ports }) => ({ ports: ports.filter(isKept) })),
+        request: () => modify(address, ({ ports }: Forward) => ({ ports: ports.filter(isKept) })),
       }
     : {
         command: command(project, forward, "unset", ["target_address"]),
-        request: { method: "PATCH", url: address, body: { config: { target_address: "" } } },
+        request: checked({
+          method: "PATCH",
+          url: address,
+          body: { config: { target_address: "" } },
+        }),
       };
 
   return floats(forward) || entriesOf(forward) > 1
@@ -100,11 +108,17 @@ function entriesOf({ ports, config }: Forward): number {
   return ports.length + (config.target_address ? 1 : 0);
 }
 
-function forwardUrl(project: string, forward: Forward): string {
-  return url(path`/1.0/networks/${forward.network}/forwards/${forward.listen_address}`, {
-    project,
-    target: memberOf(forward),
-  });
+function forwardUrl(
+  project: string,
+  forward: Forward,
+): RouteUrl<"/1.0/networks/{name}/forwards/{address}"> {
+  return url(
+    endpoint("/1.0/networks/{name}/forwards/{address}", forward.network, forward.listen_address),
+    {
+      project,
+      target: memberOf(forward),
+    },
+  );
 }
 
 function command(project: string, forward: Forward, verb: string, operands: string[]): string {

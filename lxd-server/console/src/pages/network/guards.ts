@@ -1,11 +1,12 @@
 // The objects to which rule sets apply: networks, and single NICs of OVN networks.
 
 import { modify } from "../../api/modify";
+import { endpoint } from "../../api/routes";
 import type { Network } from "../../api/types";
 import type { Config } from "../../editor/document";
 import { assignments, lxc } from "../../lib/command";
 import { qualified } from "../../lib/format";
-import { path, url } from "../../lib/url";
+import { url } from "../../lib/url";
 import { can } from "../../state/rights";
 import { type Change, changeDevice } from "../instances/resources/change";
 import type { Attachment } from "./networking";
@@ -42,7 +43,7 @@ export interface Guard extends Filter {
 
 export function networkGuard(network: Network, project: string, nics: Attachment[]): Guard {
   const { name, config } = network;
-  const address = url(path`/1.0/networks/${name}`, { project });
+  const address = url(endpoint("/1.0/networks/{name}", name), { project });
 
   return {
     label: `Network ${name}`,
@@ -53,7 +54,7 @@ export function networkGuard(network: Network, project: string, nics: Attachment
     mayEdit: can(network, "can_edit"),
     set: (change) => ({
       command: lxc("network set", [name, ...assignments(change(config))], { project }),
-      request: () => modify<Network>(address, (present) => ({ config: change(present.config) })),
+      request: () => modify(address, (present: Network) => ({ config: change(present.config) })),
     }),
   };
 }

@@ -2,9 +2,10 @@
 
 import type { UndoableStep } from "../../actions/undo";
 import { modify } from "../../api/modify";
+import { checked, endpoint } from "../../api/routes";
 import { differences } from "../../editor/document";
 import { assignments, lxc } from "../../lib/command";
-import { path, url } from "../../lib/url";
+import { type RouteUrl, url } from "../../lib/url";
 import type { DirectedRule, Rule, RuleSet } from "./rules";
 
 /** A rule whose fields are all empty. `rule remove` accepts any value for a field that it is not given. */
@@ -40,11 +41,11 @@ export function createRuleSet({ name, project }: RuleSetName, description: strin
 
   return {
     command: commands.filter(Boolean).join("\n"),
-    request: {
+    request: checked({
       method: "POST",
       url: url("/1.0/network-acls", { project }),
       body: { name, description },
-    },
+    }),
     undo: { method: "DELETE", url: ruleSetUrl({ name, project }) },
   };
 }
@@ -60,7 +61,7 @@ export function replaceRule(set: RuleSetName, { removed, added }: Replacement): 
       },
     );
   const request = (replacement: Replacement) => (): Promise<void> =>
-    modify<RuleSet>(ruleSetUrl(set), (present) => replaced(present, replacement));
+    modify(ruleSetUrl(set), (present: RuleSet) => replaced(present, replacement));
 
   return {
     command: [removed && command("remove", removed, BLANK), added && command("add", added)]
@@ -71,7 +72,10 @@ export function replaceRule(set: RuleSetName, { removed, added }: Replacement): 
   };
 }
 
-function replaced({ ingress, egress }: RuleSet, { removed, added }: Replacement): object {
+function replaced(
+  { ingress, egress }: RuleSet,
+  { removed, added }: Replacement,
+): Pick<RuleSet, "ingress" | "egress"> {
   const rules = { ingress: [...ingress], egress: [...egress] };
 
   if (removed) {
@@ -89,6 +93,6 @@ function replaced({ ingress, egress }: RuleSet, { removed, added }: Replacement)
   return rules;
 }
 
-function ruleSetUrl({ name, project }: RuleSetName): string {
-  return url(path`/1.0/network-acls/${name}`, { project });
+function ruleSetUrl({ name, project }: RuleSetName): RouteUrl<"/1.0/network-acls/{name}"> {
+  return url(endpoint("/1.0/network-acls/{name}", name), { project });
 }

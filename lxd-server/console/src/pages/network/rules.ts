@@ -1,5 +1,6 @@
 // Firewall rules, and their values in a form.
 
+import type { NetworkAclRule } from "generated/routes";
 import type { Config } from "../../editor/document";
 import { filled } from "../../lib/command";
 import { cleanList, isNearlyAll, otherPorts, portsProblem, readable } from "./lists";
@@ -8,7 +9,7 @@ import { cleanList, isNearlyAll, otherPorts, portsProblem, readable } from "./li
 export type Direction = "ingress" | "egress";
 
 /** The fields of a rule that are not empty, such as `action` and `destination_port`. */
-export type Rule = Config;
+export type Rule = NetworkAclRule;
 
 /** A network ACL. */
 export interface RuleSet extends Record<Direction, Rule[]> {

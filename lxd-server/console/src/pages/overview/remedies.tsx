@@ -3,6 +3,7 @@
 import type { JSX } from "preact";
 import type { Action } from "../../actions/action";
 import { ActionButton } from "../../actions/dialog";
+import { unchecked } from "../../api/routes";
 import type { Finding, Remedy, RemedyRequest } from "../../api/types";
 import { withoutPrecision } from "../../lib/format";
 import { useHeartbeat } from "../../state/lists";
@@ -91,7 +92,7 @@ function apply(
     destroys: () => loss ?? false,
     steps: ({ isConfirmed }) =>
       isConfirmed
-        ? [{ command, request: { ...request, body: (request.body as object | null) ?? undefined } }]
+        ? [{ command, request: { ...request, body: unchecked(request.body ?? undefined) } }]
         : [],
   };
 }

@@ -1,8 +1,9 @@
 import type { Action } from "../../actions/action";
+import { checked, endpoint } from "../../api/routes";
 import type { Backup } from "../../api/types";
 import { type Flags, lxc } from "../../lib/command";
 import { date, qualified } from "../../lib/format";
-import { path, url } from "../../lib/url";
+import { type RouteUrl, subpath, url } from "../../lib/url";
 import type { InstanceName } from "../../state/instances";
 import { Checkbox, TextField } from "../../ui/fields";
 import { MemberPicker, PoolPicker } from "../../ui/pickers";
@@ -28,11 +29,11 @@ export function selector({ type, project, pool, name, id }: Backup): object {
   return { type, project, pool, name, id };
 }
 
-export function targetUrl(
+export function targetUrl<P extends string>(
   { target, project }: { target: string; project?: string },
-  part: string,
-): string {
-  return url(path`/1.0/backup-targets/${target}/${part}`, { project });
+  part: P,
+): RouteUrl<`/1.0/backup-targets/{name}/${P}`> {
+  return url(subpath(endpoint("/1.0/backup-targets/{name}", target), `/${part}`), { project });
 }
 
 export function restoreCommand(backup: StoredBackup, destination: string, flags: Flags): string {
@@ -55,11 +56,11 @@ export function backUp({ name, project }: InstanceName, target: string): Action 
     steps: () => [
       {
         command: lxc("backup create", [target, name], { project }),
-        request: {
+        request: checked({
           method: "POST",
           url: targetUrl({ target, project }, "backups"),
           body: { type: "instance", name },
-        },
+        }),
       },
     ],
   };
@@ -110,11 +111,11 @@ export function restoreBackup(backup: StoredBackup): Action<Restore> {
             target,
             "target-project": project !== backup.project && project,
           }),
-          request: {
+          request: checked({
             method: "POST",
             url: url(targetUrl({ ...backup, project }, "restore"), { target }),
             body: { source: selector(backup), name, pool, replace, start },
-          },
+          }),
         },
       ];
     },

@@ -3,6 +3,7 @@
 import type { JSX } from "preact";
 import { ActionButton } from "../../actions/dialog";
 import { call } from "../../api/client";
+import { checked } from "../../api/routes";
 import type { File } from "../../api/types";
 import { bytes, date } from "../../lib/format";
 import { url } from "../../lib/url";
@@ -53,7 +54,8 @@ function Directory({ backup }: { backup: StoredBackup }): JSX.Element {
   const address = targetUrl(backup, "files");
   const files = useQuery<File[]>(url(address, { id: backup.id, path }), {
     every: 3600,
-    load: () => call({ method: "POST", url: address, body: { source: selector(backup), path } }),
+    load: () =>
+      call(checked({ method: "POST", url: address, body: { source: selector(backup), path } })),
   });
 
   const buttons = (file: File): JSX.Element => (

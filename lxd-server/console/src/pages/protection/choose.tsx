@@ -2,6 +2,7 @@
 
 import type { JSX } from "preact";
 import type { Action, Step } from "../../actions/action";
+import { checked } from "../../api/routes";
 import type { Instance } from "../../api/types";
 import { without } from "../../editor/document";
 import { lxc } from "../../lib/command";
@@ -55,7 +56,11 @@ function assign(instance: Instance, policy: string): Step {
     command: policy
       ? lxc("config set", [name, `${KEY}=${policy}`], { project })
       : lxc("config unset", [name, KEY], { project }),
-    request: { method: "PATCH", url: instanceUrl(instance), body: { config: { [KEY]: policy } } },
+    request: checked({
+      method: "PATCH",
+      url: instanceUrl(instance),
+      body: { config: { [KEY]: policy } },
+    }),
   };
 }
 

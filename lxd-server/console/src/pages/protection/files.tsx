@@ -4,6 +4,7 @@ import type { Action } from "../../actions/action";
 import type { ApiRequest } from "../../api/client";
 import { downloadAdvice, receive, saveAs } from "../../api/download";
 import { perform } from "../../api/operations";
+import { checked } from "../../api/routes";
 import type { File } from "../../api/types";
 import { lxc, quote } from "../../lib/command";
 import { date, qualified } from "../../lib/format";
@@ -87,9 +88,9 @@ export function restoreFile(
 }
 
 function fileRequest(backup: StoredBackup, { path }: File): ApiRequest {
-  return {
+  return checked({
     method: "POST",
     url: targetUrl(backup, "download"),
     body: { source: selector(backup), path },
-  };
+  });
 }

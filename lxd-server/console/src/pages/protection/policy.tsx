@@ -2,6 +2,7 @@
 
 import type { JSX } from "preact";
 import type { Action } from "../../actions/action";
+import { checked } from "../../api/routes";
 import type { Config } from "../../editor/document";
 import { assignments, filled, lxc } from "../../lib/command";
 import { isClustered, names, useTargets } from "../../state/lists";
@@ -30,7 +31,11 @@ export const createPolicy: Action<{ name: string; config: Config }> = {
     return [
       {
         command: lxc("protect create", [name, ...assignments(config)]),
-        request: { method: "POST", url: "/1.0/protection/policies", body: { name, config } },
+        request: checked({
+          method: "POST",
+          url: "/1.0/protection/policies",
+          body: { name, config },
+        }),
       },
     ];
   },

@@ -4,6 +4,7 @@ import type { JSX } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import { useCheck } from "../../actions/checks";
 import { call, hasStatus } from "../../api/client";
+import { checked } from "../../api/routes";
 import type { ProtectionLoss } from "../../api/types";
 import { count, messageOf, qualified } from "../../lib/format";
 import type { Result } from "../../state/query";
@@ -77,7 +78,7 @@ function useAnswer(body: ProposedChange): Answer {
     let isOutdated = false;
     const ask = async (): Promise<void> => {
       const signal = AbortSignal.timeout(TIMEOUT_MS);
-      const request = { method: "POST", url: "/1.0/protection/preview", body, signal } as const;
+      const request = checked({ method: "POST", url: "/1.0/protection/preview", body, signal });
       const reply = await call<ProtectionLoss[]>(request).catch((error: unknown) => ({ error }));
       if (!isOutdated) {
         setAnswer({ ...reply, question });

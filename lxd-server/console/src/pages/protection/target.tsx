@@ -2,6 +2,7 @@
 
 import type { JSX } from "preact";
 import type { Action, Form, Step } from "../../actions/action";
+import { checked } from "../../api/routes";
 import type { Config } from "../../editor/document";
 import { assignments, lxc } from "../../lib/command";
 import { type Binding, TextField } from "../../ui/fields";
@@ -105,11 +106,11 @@ function creation(values: Values): Step {
       "secret-key-file": secrets.secret_key && "secret-key.txt",
       "ssh-key-file": secrets.ssh_key && "backup.key",
     }),
-    request: {
+    request: checked({
       method: "POST",
       url: "/1.0/backup-targets",
       body: { name, url: location, config, secrets },
-    },
+    }),
   };
 }
 

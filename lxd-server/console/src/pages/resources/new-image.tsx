@@ -2,6 +2,7 @@
 
 import type { JSX } from "preact";
 import type { Action, Step } from "../../actions/action";
+import { checked } from "../../api/routes";
 import { lxc } from "../../lib/command";
 import type { Upload } from "../../lib/upload";
 import { url } from "../../lib/url";
@@ -106,7 +107,7 @@ function download(project: string, entry: Entry, values: Download): Step {
 
   return {
     command: imageCommand(entry, (source) => lxc("image copy", [source, "local:"], flags)),
-    request: {
+    request: checked({
       method: "POST",
       url: url("/1.0/images", { project }),
       body: {
@@ -114,7 +115,7 @@ function download(project: string, entry: Entry, values: Download): Step {
         aliases: alias ? [{ name: alias }] : [],
         auto_update: values.update,
       },
-    },
+    }),
   };
 }
 

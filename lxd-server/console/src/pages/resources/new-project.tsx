@@ -4,6 +4,7 @@ import type { JSX } from "preact";
 import type { Action, Form, Step } from "../../actions/action";
 import { ActionButton } from "../../actions/dialog";
 import { allOrNothing } from "../../actions/undo";
+import { checked, endpoint } from "../../api/routes";
 import type { Config, Devices } from "../../editor/document";
 import { assignments, filled, lxc } from "../../lib/command";
 import { parseSize } from "../../lib/size";
@@ -166,16 +167,16 @@ function step(values: NewProject): Step {
   return allOrNothing([
     {
       command: create,
-      request: { method: "POST", url: "/1.0/projects", body: { name, config } },
+      request: checked({ method: "POST", url: "/1.0/projects", body: { name, config } }),
       undo: { method: "DELETE", url: path`/1.0/projects/${name}` },
     },
     {
       command: completions.join("\n"),
-      request: {
+      request: checked({
         method: "PATCH",
-        url: url("/1.0/profiles/default", { project: name }),
+        url: url(endpoint("/1.0/profiles/{name}", "default"), { project: name }),
         body: { config: shares, devices },
-      },
+      }),
     },
   ]);
 }

@@ -2,6 +2,7 @@
 
 import type { Action } from "../../actions/action";
 import { ActionButton } from "../../actions/dialog";
+import { checked } from "../../api/routes";
 import type { Profile, Project } from "../../api/types";
 import { isOn } from "../../editor/document";
 import { StandardForm } from "../../editor/form";
@@ -70,7 +71,11 @@ function createProfile(project: string): Action<{ name: string }> {
     steps: ({ name }) => [
       {
         command: lxc("profile create", [name], { project }),
-        request: { method: "POST", url: url("/1.0/profiles", { project }), body: { name } },
+        request: checked({
+          method: "POST",
+          url: url("/1.0/profiles", { project }),
+          body: { name },
+        }),
       },
     ],
   };

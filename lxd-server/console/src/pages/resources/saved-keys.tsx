@@ -3,9 +3,9 @@
 import type { JSX } from "preact";
 import type { Action } from "../../actions/action";
 import { ActionButton } from "../../actions/dialog";
+import { checked, endpoint } from "../../api/routes";
 import type { Project } from "../../api/types";
 import { lxc } from "../../lib/command";
-import { path } from "../../lib/url";
 import { can } from "../../state/rights";
 import { Table } from "../../ui/table";
 import { below, NO_KEYS, SAVED_KEY, saveKeys } from "../launch/cloud-init";
@@ -64,11 +64,11 @@ function remove(project: string, name: string): Action {
     steps: () => [
       {
         command: lxc("project unset", [project, key]),
-        request: {
+        request: checked({
           method: "PATCH",
-          url: path`/1.0/projects/${project}`,
+          url: endpoint("/1.0/projects/{name}", project),
           body: { config: { [key]: "" } },
-        },
+        }),
       },
     ],
   };

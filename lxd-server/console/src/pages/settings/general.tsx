@@ -3,6 +3,7 @@
 import type { JSX } from "preact";
 import type { Action } from "../../actions/action";
 import { ActionButton } from "../../actions/dialog";
+import { checked } from "../../api/routes";
 import type { Server } from "../../api/types";
 import { type Config, isOn } from "../../editor/document";
 import { findHelp, type KeyHelp, useKeyHelp } from "../../editor/help";
@@ -75,7 +76,7 @@ function change(topic: Topic, stored: Config, target: string): Action<Config> {
         ? [
             {
               command,
-              request: { method: "PATCH", url: url("/1.0", { target }), body: { config } },
+              request: checked({ method: "PATCH", url: url("/1.0", { target }), body: { config } }),
             },
           ]
         : [];

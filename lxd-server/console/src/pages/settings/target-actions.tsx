@@ -2,9 +2,10 @@
 
 import type { Action } from "../../actions/action";
 import { call, read } from "../../api/client";
+import { checked, endpoint } from "../../api/routes";
 import type { Config } from "../../editor/document";
 import { assignments, filled, lxc } from "../../lib/command";
-import { path, url } from "../../lib/url";
+import { type RouteUrl, url } from "../../lib/url";
 import { Select, TextField } from "../../ui/fields";
 import { MemberPicker } from "../../ui/pickers";
 import { changedKeys, cleaned, setOperands } from "./keys";
@@ -77,7 +78,11 @@ export function createTarget(): Action<NewTarget> {
             service.type,
             ...assignments(Object.fromEntries(shown)),
           ]),
-          request: { method: "POST", url: TARGETS, body: { name, type: service.type, config } },
+          request: checked({
+            method: "POST",
+            url: TARGETS,
+            body: { name, type: service.type, config },
+          }),
         },
       ];
     },
@@ -144,12 +149,14 @@ export function deleteTarget({ name, destination }: NotificationTarget): Action 
 /** Changes some keys, and keeps concurrent changes of the others. The route has no PATCH. */
 async function change({ name }: NotificationTarget, changes: Config): Promise<void> {
   const { data, etag } = await read<NotificationTarget>(targetUrl(name));
-  await call({
-    method: "PUT",
-    url: targetUrl(name),
-    headers: { "If-Match": etag },
-    body: { description: data.description, config: { ...data.config, ...changes } },
-  });
+  await call(
+    checked({
+      method: "PUT",
+      url: targetUrl(name),
+      headers: { "If-Match": etag },
+      body: { description: data.description, config: { ...data.config, ...changes } },
+    }),
+  );
 }
 
 function completed(service: Service, config: Config): Config {
@@ -160,6 +167,6 @@ function isSecret(key: string): boolean {
   return SECRETS.includes(key);
 }
 
-function targetUrl(name: string): string {
-  return TARGETS + path`/${name}`;
+function targetUrl(name: string): RouteUrl<"/1.0/notification-targets/{name}"> {
+  return endpoint("/1.0/notification-targets/{name}", name);
 }

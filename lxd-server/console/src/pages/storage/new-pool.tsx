@@ -3,6 +3,7 @@
 import type { JSX } from "preact";
 import type { Action, Form, Step } from "../../actions/action";
 import type { ApiRequest } from "../../api/client";
+import { checked } from "../../api/routes";
 import type { Member } from "../../api/types";
 import type { Config } from "../../editor/document";
 import { assignments, filled, lxc } from "../../lib/command";
@@ -173,11 +174,12 @@ function steps(values: NewPool, hosts: Member[]): Step[] {
   const perMember = (member: string): Config =>
     filled({ source: sourceOf(values, member), size: isInFile(values, member) ? values.size : "" });
 
-  const post = (config: Config, target?: string): ApiRequest => ({
-    method: "POST",
-    url: url("/1.0/storage-pools", { target }),
-    body: { name, driver, config },
-  });
+  const post = (config: Config, target?: string): ApiRequest =>
+    checked({
+      method: "POST",
+      url: url("/1.0/storage-pools", { target }),
+      body: { name, driver, config },
+    });
 
   const own = hosts.flatMap(({ server_name }) =>
     assignments(perMember(server_name)).map((pair) => `${server_name}:${pair}`),

@@ -2,9 +2,10 @@
 
 import type { JSX } from "preact";
 import type { Action, Form } from "../../actions/action";
+import { checked, endpoint } from "../../api/routes";
 import { assignments, filled, lxc } from "../../lib/command";
 import { headerProblem, nameFrom, type Upload, type UploadType } from "../../lib/upload";
-import { path, url } from "../../lib/url";
+import { url } from "../../lib/url";
 import { Select, TextField } from "../../ui/fields";
 import { MemberPicker, PoolPicker } from "../../ui/pickers";
 import { SizeField } from "../../ui/size";
@@ -62,11 +63,14 @@ export function createVolume(project: string): Action<NewVolume> {
             project,
           },
         ),
-        request: {
+        request: checked({
           method: "POST",
-          url: url(path`/1.0/storage-pools/${pool}/volumes/custom`, { project, target }),
+          url: url(endpoint("/1.0/storage-pools/{name}/volumes/{type}", pool, "custom"), {
+            project,
+            target,
+          }),
           body: { name: name.trim(), content_type: type, config: filled({ size }) },
-        },
+        }),
       },
     ],
   };

@@ -3,6 +3,7 @@
 import type { JSX } from "preact";
 import type { Action } from "../../actions/action";
 import { ActionButton } from "../../actions/dialog";
+import { checked } from "../../api/routes";
 import type { Volume, VolumeSnapshot } from "../../api/types";
 import { lxc } from "../../lib/command";
 import { bytes, date } from "../../lib/format";
@@ -115,7 +116,11 @@ function resize(place: VolumePlace, { config, content_type }: Volume): Action<{ 
         : [
             {
               command: command("set", place, place.name, `size=${size}`),
-              request: { method: "PATCH", url: volumeUrl(place), body: { config: { size } } },
+              request: checked({
+                method: "PATCH",
+                url: volumeUrl(place),
+                body: { config: { size } },
+              }),
             },
           ],
   };
@@ -132,11 +137,11 @@ function create(place: VolumePlace): Action<{ name: string }> {
     steps: ({ name }) => [
       {
         command: command("snapshot", place, place.name, name.trim()),
-        request: {
+        request: checked({
           method: "POST",
           url: volumeUrl(place, "/snapshots"),
           body: { name: name.trim() },
-        },
+        }),
       },
     ],
   };
@@ -154,7 +159,7 @@ function restore(place: VolumePlace, snapshot: VolumeSnapshot): Action {
     steps: () => [
       {
         command: command("restore", place, place.name, name),
-        request: { method: "PATCH", url: volumeUrl(place), body: { restore: name } },
+        request: checked({ method: "PATCH", url: volumeUrl(place), body: { restore: name } }),
       },
     ],
   };

@@ -1,13 +1,16 @@
 // The names, the addresses and the upload of custom volumes.
 
 import type { Step } from "../../actions/action";
+import { endpoint } from "../../api/routes";
 import type { Volume } from "../../api/types";
 import { lxc } from "../../lib/command";
 import { type Upload, uploadRequest } from "../../lib/upload";
-import { path, url } from "../../lib/url";
+import { path, type RouteUrl, subpath, url } from "../../lib/url";
 import { CHANGE, isClustered } from "../../state/lists";
 import { mapResult, type Result, useQuery } from "../../state/query";
 import { withRights } from "../../state/rights";
+
+const VOLUME = "/1.0/storage-pools/{name}/volumes/{type}/{volume}";
 
 export interface VolumePlace {
   name: string;
@@ -33,8 +36,11 @@ export function fullName(volume: Volume): string {
   return [`${volume.pool}/${volume.name}`, memberOf(volume)].filter(Boolean).join(" on ");
 }
 
-export function volumeUrl({ pool, name, target, project }: VolumePlace, below = ""): string {
-  return url(path`/1.0/storage-pools/${pool}/volumes/custom/${name}` + below, { target, project });
+export function volumeUrl<P extends string = "">(
+  { pool, name, target, project }: VolumePlace,
+  part?: P,
+): RouteUrl<`${typeof VOLUME}${NoInfer<P>}`> {
+  return url(subpath(endpoint(VOLUME, pool, "custom", name), part), { target, project });
 }
 
 export function uploadVolume(upload: Upload, { name, pool, target, project }: VolumePlace): Step {

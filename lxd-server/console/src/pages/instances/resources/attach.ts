@@ -1,6 +1,7 @@
 // The steps that attach a volume to an instance.
 
 import { allOrNothing, type UndoableStep } from "../../../actions/undo";
+import { checked, endpoint } from "../../../api/routes";
 import type { Instance } from "../../../api/types";
 import type { Config } from "../../../editor/document";
 import { assignments, filled, lxc } from "../../../lib/command";
@@ -24,7 +25,7 @@ export function createAndAttach(instance: Instance, typed: Values): Change[] {
   const values = { ...typed, name: typed.name.trim() };
   const { name, pool, size, content } = values;
   const scope = { target: targetOf(instance), project: instance.project };
-  const collection = path`/1.0/storage-pools/${pool}/volumes/custom`;
+  const collection = endpoint("/1.0/storage-pools/{name}/volumes/{type}", pool, "custom");
   const config = filled({ size });
 
   const create: UndoableStep = {
@@ -32,11 +33,11 @@ export function createAndAttach(instance: Instance, typed: Values): Change[] {
       type: content === "block" && content,
       ...scope,
     }),
-    request: {
+    request: checked({
       method: "POST",
       url: url(collection, scope),
       body: { name, config, content_type: content },
-    },
+    }),
     undo: { method: "DELETE", url: url(collection + path`/${name}`, scope) },
   };
   const attachment = attach(instance, values);

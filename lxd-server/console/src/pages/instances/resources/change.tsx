@@ -2,6 +2,7 @@
 
 import type { Action, Step } from "../../../actions/action";
 import { modify } from "../../../api/modify";
+import { checked } from "../../../api/routes";
 import type { Instance } from "../../../api/types";
 import { type Config, type Devices, without } from "../../../editor/document";
 import { assignments, filled, lxc } from "../../../lib/command";
@@ -75,13 +76,13 @@ export function setKeys(instance: Instance, config: Config): Change {
   const url = instanceUrl(instance);
   return {
     command: lxc("config set", [name, ...assignments(config)], { project }),
-    request: { method: "PATCH", url, body: { config } },
+    request: checked({ method: "PATCH", url, body: { config } }),
     proposed: { url, config: filled({ ...instance.config, ...config }) },
   };
 }
 
 export function addDevice(instance: Instance, { name, options }: Device): Change {
-  const patch = (present: Instance): object => {
+  const patch = (present: Instance): Pick<Instance, "devices"> => {
     if (hasDevice(present, name)) {
       throw new Error(`The device ${name} was added in the meantime. Open this dialog again.`);
     }
@@ -102,7 +103,7 @@ export function changeDevice(
   change: (options: Config) => Config,
 ): Change {
   const changed = (former: Config): Config => filled({ ...former, ...change(former) });
-  const patch = (present: Instance): object => {
+  const patch = (present: Instance): Pick<Instance, "devices"> => {
     const former = present.expanded_devices?.[name];
     if (!former || former.type !== options.type) {
       throw new Error(`The device ${name} was removed in the meantime.`);
@@ -127,11 +128,12 @@ export function removeDevice(instance: Instance, name: string, isInProfile: bool
     command: isHidden
       ? replacement(instance, name, MASK)
       : deviceCommand(instance, "remove", [name]),
-    request: {
+    request: checked({
       method: "PATCH",
       url: instanceUrl(instance),
-      body: { devices: { [name]: isHidden ? MASK : null } },
-    },
+      // A device without options is removed.
+      body: { devices: { [name]: isHidden ? MASK : {} } },
+    }),
     proposed: proposal(instance, isHidden ? { ...others, [name]: MASK } : others),
   };
 }

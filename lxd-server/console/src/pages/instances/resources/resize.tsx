@@ -2,11 +2,12 @@
 
 import type { JSX } from "preact";
 import type { Action, Step } from "../../../actions/action";
+import { checked, endpoint } from "../../../api/routes";
 import type { Instance, Volume } from "../../../api/types";
 import { lxc } from "../../../lib/command";
 import { bytes, qualified } from "../../../lib/format";
 import { parseSize } from "../../../lib/size";
-import { path, url } from "../../../lib/url";
+import { url } from "../../../lib/url";
 import { usePools } from "../../../state/lists";
 import type { Binding } from "../../../ui/fields";
 import { SizeField } from "../../../ui/size";
@@ -97,10 +98,13 @@ function resizeVolume(
   const scope = { target: location && targetOf(instance), project: instance.project };
   return {
     command: lxc("storage volume set", [pool, name, `size=${size}`], scope),
-    request: {
+    request: checked({
       method: "PATCH",
-      url: url(path`/1.0/storage-pools/${pool}/volumes/custom/${name}`, scope),
+      url: url(
+        endpoint("/1.0/storage-pools/{name}/volumes/{type}/{volume}", pool, "custom", name),
+        scope,
+      ),
       body: { config: { size } },
-    },
+    }),
   };
 }
