@@ -1,11 +1,11 @@
 import { render } from "preact";
 import { App } from "./shell/app";
-import { instanceList } from "./state/instances";
+import { prefetchInstances } from "./state/instances";
 import { startSession } from "./state/session";
 
 // A fragment may log in as somebody else.
 if (location.pathname === "/ui/instances" && !location.hash) {
-  instanceList.prefetch();
+  prefetchInstances();
 }
 
 void startSession();

@@ -2,7 +2,7 @@ import { useLayoutEffect, useState } from "preact/hooks";
 
 /** A value that notifies its listeners of changes. */
 export class Store<T> {
-  protected readonly listeners = new Set<(value: T) => void>();
+  private readonly listeners = new Set<(value: T) => void>();
 
   constructor(public value: T) {}
 

@@ -1,12 +1,11 @@
 // The list of all instances. An event only causes a read of the instance that it names.
 
 import { everywhere, hasStatus, read } from "../api/client";
-import type { ApiEvent } from "../api/events";
+import { type ApiEvent, events } from "../api/events";
 import { endpoint } from "../api/routes";
 import type { Instance, InstanceFull } from "../api/types";
-import { useStore } from "../lib/store";
 import { parseAddress, type RouteUrl, subpath, url } from "../lib/url";
-import { Query, type Result, useQuery } from "./query";
+import { isCurrent, type Result, refresh, resultOf, useQuery } from "./query";
 import { withRights } from "./rights";
 
 const ENTITLEMENTS = [
@@ -19,6 +18,9 @@ const ENTITLEMENTS = [
   "can_manage_snapshots",
   "can_manage_backups",
 ];
+/** The key of the list in the cache. */
+const LIST = "all instances";
+const POLL_SECONDS = 60;
 /** The first read leaves out states and rights, which take most of the time. */
 const OUTLINE = everywhere("/1.0/instances");
 /** The number of changed instances above which one read of the list is cheaper. */
@@ -50,79 +52,81 @@ export function instanceKey({ name, project }: InstanceName): string {
   return `${project}/${name}`;
 }
 
-class InstanceList extends Query<ListedInstance[]> {
-  private prefetched?: Promise<Result<ListedInstance[]> | undefined>;
-  private needsAll = true;
-  private readonly changed = new Map<string, InstanceName>();
+/** The instances that events have named since the last read. */
+const changed = new Map<string, InstanceName>();
+/** The time until which the list only needs the changed instances. */
+let completeUntil = 0;
+let prefetched: Promise<Result<ListedInstance[]> | undefined> | undefined;
 
-  /** Begins the first read while the caller is still being identified. */
-  prefetch(): void {
-    this.prefetched = read<Instance[]>(OUTLINE).catch(() => undefined);
-  }
-
-  override refresh(): void {
-    this.needsAll = true;
-    super.refresh();
-  }
-
-  protected override onEvent(event: ApiEvent): void {
-    super.onEvent(event);
-    if (event.type === "operation" && event.metadata.status === "Success") {
-      for (const source of event.metadata.resources?.instances ?? []) {
-        this.touch(source);
-      }
-    }
-
-    if (event.type === "lifecycle") {
-      const { action, source } = event.metadata;
-      this.touch(source);
-      for (const delay of /started|failed-over/.test(action) ? ADDRESS_DELAYS_MS : []) {
-        setTimeout(() => this.touch(source), delay);
-      }
-    }
-  }
-
-  protected override async load(): Promise<Result<ListedInstance[]>> {
-    const { data, error } = this.value;
-    const changed = [...this.changed.values()];
-    const needsAll = this.needsAll || error || changed.length > PATCH_MAX;
-    this.changed.clear();
-    this.needsAll = false;
-
-    if (!data) {
-      const { prefetched } = this;
-      this.prefetched = undefined;
-      const outline = (await prefetched) ?? (await read<Instance[]>(OUTLINE));
-      this.refresh();
-      return outline;
-    }
-    return needsAll ? readAll() : patch(data, changed).catch(() => readAll());
-  }
-
-  private touch(source: string): void {
-    const { segments, project } = parseAddress(source);
-    const [collection, name] = segments;
-    if (collection === "instances" && name) {
-      this.changed.set(instanceKey({ name, project }), { name, project });
-      void this.schedule();
-    }
-  }
+/** Begins the first read while the caller is still being identified. */
+export function prefetchInstances(): void {
+  prefetched = read<Instance[]>(OUTLINE).catch(() => undefined);
 }
 
-export const instanceList = new InstanceList("/1.0/instances", {
-  on: /^instance-renamed/,
-  every: 60,
-});
-
 export function useInstances(): Result<ListedInstance[]> {
-  return useStore(instanceList);
+  return useQuery(LIST, { every: POLL_SECONDS, load: readList });
 }
 
 export function useInstance(name: InstanceName): Result<ListedInstance> {
   return useQuery(fullInstanceUrl(name), { on: /^instance-/, every: 10 });
 }
 
+function follow(event: ApiEvent): void {
+  if (event.type === "operation") {
+    const { status, resources } = event.metadata;
+    if (status === "Success") {
+      resources?.instances?.forEach(touch);
+    }
+  } else if (
+    event.type === "reset" ||
+    (event.type === "lifecycle" && event.metadata.action === "instance-renamed")
+  ) {
+    refreshAll();
+  } else if (event.type === "lifecycle") {
+    const { action, source } = event.metadata;
+    touch(source);
+    for (const delay of /started|failed-over/.test(action) ? ADDRESS_DELAYS_MS : []) {
+      setTimeout(() => touch(source), delay);
+    }
+  }
+}
+
+function touch(source: string): void {
+  const { segments, project } = parseAddress(source);
+  const [collection, name] = segments;
+  if (collection === "instances" && name) {
+    changed.set(instanceKey({ name, project }), { name, project });
+    void refresh(LIST);
+  }
+}
+
+function refreshAll(): void {
+  completeUntil = 0;
+  void refresh(LIST);
+}
+
+async function readList(): Promise<Result<ListedInstance[]>> {
+  const former = resultOf<ListedInstance[]>(LIST);
+  const names = [...changed.values()];
+  changed.clear();
+
+  if (!former.data) {
+    const early = prefetched;
+    prefetched = undefined;
+    const outline = (await early) ?? (await read<Instance[]>(OUTLINE));
+    refreshAll();
+    return outline;
+  }
+
+  // A read without changed instances is a poll.
+  const isFew = names.length > 0 && names.length <= PATCH_MAX;
+  return isFew && isCurrent(former) && performance.now() < completeUntil
+    ? patch(former.data, names).catch(readAll)
+    : readAll();
+}
+
 function readAll(): Promise<Result<ListedInstance[]>> {
+  completeUntil = performance.now() + 1000 * POLL_SECONDS;
   return read(
     withRights(url("/1.0/instances", { recursion: 2, "all-projects": true }), ENTITLEMENTS),
   );
@@ -130,7 +134,7 @@ function readAll(): Promise<Result<ListedInstance[]>> {
 
 async function patch(
   known: ListedInstance[],
-  changed: InstanceName[],
+  names: InstanceName[],
 ): Promise<Result<ListedInstance[]>> {
   const all = new Map(known.map((instance) => [instanceKey(instance), instance]));
   const update = async (name: InstanceName): Promise<void> => {
@@ -144,6 +148,8 @@ async function patch(
     }
   };
 
-  await Promise.all(changed.map(update));
+  await Promise.all(names.map(update));
   return { data: [...all.values()] };
 }
+
+events.subscribe(follow);

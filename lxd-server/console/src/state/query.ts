@@ -1,13 +1,14 @@
 // Cached reads that follow events, and keep their last result while the server cannot answer.
 
+import { type Query, QueryClient, QueryObserver } from "@tanstack/query-core";
+import { useLayoutEffect, useState } from "preact/hooks";
 import { hasStatus, read } from "../api/client";
-import { type ApiEvent, events } from "../api/events";
-import { Store, useStore } from "../lib/store";
+import { events } from "../api/events";
 
 const POLL_SECONDS = 30;
 /** The pause between two reads of a query, during which events accumulate. */
 const PAUSE_MS = 500;
-const CACHE_SIZE = 200;
+const NOTHING = {};
 
 export interface Result<T> {
   data?: T;
@@ -20,115 +21,104 @@ export interface QueryOptions<T> {
   /** The lifecycle actions that change the result. Events of operations have the name `operation`. */
   on?: RegExp;
   /** The seconds between reads, for changes without an event. */
-  every?: number;
+  every?: number | ((result: Result<T>) => number);
   /** A replacement for the plain `GET`. */
   load?: (address: string) => Promise<Result<T>>;
   /** Whether a result is discarded when it is no longer shown. */
   fresh?: boolean;
 }
 
-export class Query<T> extends Store<Result<T>> {
-  private isLoading = false;
-  private isDue = false;
-  private stop?: () => void;
+const client = new QueryClient({
+  defaultOptions: {
+    queries: {
+      // A server on the same machine also responds while the browser is offline.
+      networkMode: "always",
+      // Pages compute ages while they render, so an equal result also has to render them.
+      structuralSharing: false,
+      notifyOnChangeProps: ["data"],
+      refetchOnMount: false,
+    },
+  },
+});
+client.mount();
 
-  constructor(
-    private readonly address: string,
-    private readonly options: QueryOptions<T>,
-  ) {
-    super({});
-  }
-
-  get isActive(): boolean {
-    return this.listeners.size > 0;
-  }
-
-  override subscribe(listener: (value: Result<T>) => void): () => void {
-    const wasActive = this.isActive;
-    const unsubscribe = super.subscribe(listener);
-    if (!wasActive) {
-      this.start();
-    }
-
-    return () => {
-      unsubscribe();
-      if (!this.isActive) {
-        this.stop?.();
-      }
-    };
-  }
-
-  /** Reads the result again. */
-  refresh(): void {
-    void this.schedule();
-  }
-
-  protected onEvent(event: ApiEvent): void {
-    const name = event.type === "lifecycle" ? event.metadata.action : event.type;
-    if (event.type === "reset" || this.options.on?.test(name)) {
-      this.refresh();
-    }
-  }
-
-  protected load(): Promise<Result<T>> {
-    return (this.options.load ?? read<T>)(this.address);
-  }
-
-  /** Runs one read at a time, so that an older response never replaces a newer one. */
-  protected async schedule(): Promise<void> {
-    this.isDue = true;
-    if (this.isLoading) {
-      return;
-    }
-
-    this.isLoading = true;
-    while (this.isDue && this.isActive) {
-      this.isDue = false;
-      try {
-        const result = await this.load();
-        this.set(this.options.fresh && !this.isActive ? {} : result);
-      } catch (error) {
-        this.set(hasStatus(error, 403, 404) ? { error } : { ...this.value, error });
-      }
-      await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
-    }
-    this.isLoading = false;
-  }
-
-  private start(): void {
-    const poll = (): void => {
-      if (!document.hidden) {
-        this.refresh();
-      }
-    };
-    const timer = setInterval(poll, 1000 * (this.options.every ?? POLL_SECONDS));
-    const unsubscribe = events.subscribe((event) => this.onEvent(event));
-    document.addEventListener("visibilitychange", poll);
-
-    this.stop = () => {
-      if (this.options.fresh) {
-        this.value = {};
-      }
-      clearInterval(timer);
-      unsubscribe();
-      document.removeEventListener("visibilitychange", poll);
-    };
-    this.refresh();
-  }
-}
-
-const cache = new Map<string, unknown>();
-const disabled = new Store({});
+/** The queries that wait for their next read. */
+const due = new Set<Query>();
 
 /** Returns the current result for a URL. Without a URL, nothing is read. */
 export function useQuery<T>(address: string | false, options: QueryOptions<T> = {}): Result<T> {
-  return useStore<Result<T>>(address ? cached(address, options) : disabled);
+  const result: Result<T> = address ? resultOf(address) : NOTHING;
+  const [, show] = useState(result);
+  useLayoutEffect(() => (address ? watch(address, options, show) : undefined), [address]);
+  return result;
 }
 
-/** Waits for the new result of a URL that was just changed. The next poll reports a failure. */
-export async function reload(address: string): Promise<void> {
-  const query = cached(address, {});
-  query.set(await read(address).catch(() => query.value));
+/** Reports each result for a URL, and returns the function that ends this. */
+export function watch<T>(
+  address: string,
+  { on, every = POLL_SECONDS, load = read<T>, fresh }: QueryOptions<T>,
+  listener: (result: Result<T>) => void,
+): () => void {
+  const queryKey = [address];
+  const observer = new QueryObserver(client, {
+    queryKey,
+    queryFn: () => settle(address, load),
+    refetchInterval: () => 1000 * (typeof every === "number" ? every : every(resultOf(address))),
+  });
+
+  // A query without observers has missed the events.
+  const query = observer.getCurrentQuery();
+  if (!query.isActive() && (query.isFetched() || query.promise)) {
+    void refresh(address);
+  }
+
+  listener(resultOf(address));
+  const stopResults = observer.subscribe(() => listener(resultOf(address)));
+  const stopEvents = events.subscribe((event) => {
+    const name = event.type === "lifecycle" ? event.metadata.action : event.type;
+    if (event.type === "reset" || on?.test(name)) {
+      void refresh(address);
+    }
+  });
+
+  return () => {
+    stopEvents();
+    stopResults();
+    if (fresh) {
+      client.removeQueries({ queryKey, type: "inactive" });
+    }
+  };
+}
+
+/** Returns the latest result for a URL, without reading it. */
+export function resultOf<T>(address: string): Result<T> {
+  return client.getQueryData<Result<T>>([address]) ?? NOTHING;
+}
+
+/**
+ * Reads a URL again if it is shown. A running read may predate the change, so another one follows it.
+ * Cancelling it instead would never show a result while events keep arriving.
+ */
+export async function refresh(address: string): Promise<void> {
+  const query = client.getQueryCache().find({ queryKey: [address] });
+  if (!query || due.has(query)) {
+    return;
+  }
+
+  due.add(query);
+  do {
+    await Promise.allSettled([query.promise]);
+    const remainingMs = Math.min(query.state.dataUpdatedAt - Date.now(), 0) + PAUSE_MS;
+    await new Promise((resolve) => setTimeout(resolve, Math.max(remainingMs, 0)));
+  } while (query.promise);
+  due.delete(query);
+
+  await reload(address);
+}
+
+/** Waits for the new result of a URL that was just changed, and discards a running read. */
+export function reload(address: string): Promise<void> {
+  return client.invalidateQueries({ queryKey: [address] });
 }
 
 /** Returns a result with converted data. */
@@ -141,19 +131,14 @@ export function isCurrent(result: Result<unknown>): boolean {
   return result.data !== undefined && !result.error && !result.stale;
 }
 
-function cached<T>(address: string, options: QueryOptions<T>): Query<T> {
-  const found = cache.get(address);
-  if (found instanceof Query) {
-    return found;
+// A failure is a result too, because the library would hide its error during the next read.
+async function settle<T>(
+  address: string,
+  load: (address: string) => Promise<Result<T>>,
+): Promise<Result<T>> {
+  try {
+    return await load(address);
+  } catch (error) {
+    return hasStatus(error, 403, 404) ? { error } : { ...resultOf<T>(address), error };
   }
-
-  for (const [key, query] of cache) {
-    if (cache.size >= CACHE_SIZE && query instanceof Query && !query.isActive) {
-      cache.delete(key);
-    }
-  }
-
-  const query = new Query(address, options);
-  cache.set(address, query);
-  return query;
 }

@@ -83,7 +83,9 @@ test("the indicator is only green after a successful check", async ({ page }) =>
 
   await page.route(doctor, (route) => route.fulfill({ status: 500, json: { error: "Failed" } }));
   await link(page, "Health: Healthy").click();
-  await page.evaluate(() => document.dispatchEvent(new Event("visibilitychange")));
+  await page.evaluate(() =>
+    document.dispatchEvent(new Event("visibilitychange", { bubbles: true })),
+  );
   await expect(link(page, "Health: Unchecked")).toBeVisible();
 });
 

@@ -1,36 +1,19 @@
 // The server's findings about the health of the cluster.
 
 import type { Code, Finding } from "../../api/types";
-import { Store, useStore } from "../../lib/store";
 import { parseAddress } from "../../lib/url";
-import { Query, type Result } from "../../state/query";
+import { type Result, useQuery } from "../../state/query";
 import type { Tone } from "../../ui/status";
 
 const OUTAGES: Code[] = ["no-quorum", "member-offline", "member-unreachable", "database-failed"];
 /** The time after which findings are checked again, because many end without an event. */
-const RECHECK_MS = 15_000;
-
-class Doctor extends Query<Finding[]> {
-  private recheck?: number;
-
-  protected override async load(): Promise<Result<Finding[]>> {
-    clearTimeout(this.recheck);
-    const result = await super.load();
-    if (result.data?.length && !document.hidden) {
-      this.recheck = window.setTimeout(() => this.refresh(), RECHECK_MS);
-    }
-    return result;
-  }
-}
-
-const doctor = new Doctor("/1.0/cluster/doctor", {
-  on: /^(cluster-|warning-|instance-failed)/,
-  every: 60,
-});
-const unchecked = new Store<Result<Finding[]>>({});
+const RECHECK_SECONDS = 15;
 
 export function useDoctor(isEnabled = true): Result<Finding[]> {
-  return useStore(isEnabled ? doctor : unchecked);
+  return useQuery<Finding[]>(isEnabled && "/1.0/cluster/doctor", {
+    on: /^(cluster-|warning-|instance-failed)/,
+    every: ({ data }) => (data?.length ? RECHECK_SECONDS : 60),
+  });
 }
 
 /** Returns whether a finding is about an outage, or about the failovers that one has left. */
