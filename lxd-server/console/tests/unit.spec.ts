@@ -1,6 +1,6 @@
 import { execFileSync } from "node:child_process";
 import { expect, test } from "@playwright/test";
-import { runSteps, type Step } from "../src/actions/action";
+import { resultsOf, runSteps, type Step } from "../src/actions/action";
 import { type Draft, differences, editCommand, merge } from "../src/editor/document";
 import { fromYaml, toYaml } from "../src/editor/yaml";
 import { lxc, quote } from "../src/lib/command";
@@ -86,4 +86,24 @@ test("only independent steps continue after a failure", async () => {
     done: ["b"],
     errors: ["web: busy"],
   });
+});
+
+test("each selected object has one result, which a later attempt replaces", async () => {
+  const selection = { subjects: ["web", "db", "idle"], skipped: "It is stopped." };
+  const action = { independent: true, selection };
+  const failing: Step = { command: "a", subject: "web", request: () => Promise.reject("busy") };
+  const steps = [failing, { command: "b", subject: "db", request: () => Promise.resolve() }];
+  const first = await runSteps(steps, true, () => undefined);
+  const retry = { ...failing, request: () => Promise.resolve() };
+  const second = await runSteps([retry], true, () => undefined);
+
+  expect(resultsOf(action, steps, first.results)).toEqual([
+    { subject: "web", status: "Failed", reason: "busy" },
+    { subject: "db", status: "Done" },
+    { subject: "idle", status: "Skipped", reason: "It is stopped." },
+  ]);
+  expect(
+    resultsOf(action, steps, [...first.results, ...second.results]).map(({ status }) => status),
+  ).toEqual(["Done", "Done", "Skipped"]);
+  expect(resultsOf({ independent: true }, [failing], first.results)).toEqual([]);
 });

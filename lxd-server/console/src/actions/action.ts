@@ -44,10 +44,24 @@ export interface Action<V = object, R = unknown> {
   steps: (values: V) => Step[];
   /** Whether the steps run at the same time, and continue after a failure. */
   independent?: boolean;
+  /** The objects that the user has selected for independent steps. */
+  selection?: Selection;
   /** Shows the result instead of closing the dialog. */
   result?: (result: R, values: V) => ComponentChildren;
   /** The page that opens afterwards. */
   next?: string | ((values: V) => string);
+}
+
+export interface Selection {
+  subjects: string[];
+  /** The reason why a subject has no step. */
+  skipped: string;
+}
+
+export interface SubjectResult {
+  subject: string;
+  status: "Done" | "Failed" | "Skipped";
+  reason?: string;
 }
 
 export interface Outcome {
@@ -55,6 +69,8 @@ export interface Outcome {
   done: string[];
   errors: string[];
   warnings: string[];
+  /** The results of the steps that have run, in the order in which they have ended. */
+  results: SubjectResult[];
   result?: unknown;
 }
 
@@ -63,12 +79,13 @@ export async function runSteps(
   independent: boolean,
   report: Report,
 ): Promise<Outcome> {
-  const outcome: Outcome = { done: [], errors: [], warnings: [] };
+  const outcome: Outcome = { done: [], errors: [], warnings: [], results: [] };
   const queue = steps.values();
 
   const work = async (): Promise<void> => {
     for (const { command, id, request, subject, advice } of queue) {
-      const prefix = subject ? `${subject}: ` : "";
+      // The title of an action names its only object.
+      const prefix = subject && !(independent && steps.length === 1) ? `${subject}: ` : "";
       const show: Report = (text) =>
         report(
           steps.length > 1
@@ -79,9 +96,12 @@ export async function runSteps(
       try {
         outcome.result = await runStep(request, show);
         outcome.done.push(id ?? command);
-        outcome.warnings.push(...warningsOf(outcome.result));
+        outcome.warnings.push(...warningsOf(outcome.result).map((text) => prefix + text));
+        outcome.results.push({ subject: subject ?? command, status: "Done" });
       } catch (error) {
-        outcome.errors.push(`${prefix}${messageOf(error)}\n${advice ?? ""}`.trim());
+        const reason = `${messageOf(error)}\n${advice ?? ""}`.trim();
+        outcome.errors.push(prefix + reason);
+        outcome.results.push({ subject: subject ?? command, status: "Failed", reason });
         if (!independent) {
           return;
         }
@@ -91,6 +111,30 @@ export async function runSteps(
 
   await Promise.all(Array.from({ length: independent ? PARALLEL_STEPS : 1 }, work));
   return outcome;
+}
+
+/** Returns one result for each object of an action on several, and otherwise none. The latest attempt counts. */
+export function resultsOf(
+  { independent, selection }: Pick<Action, "independent" | "selection">,
+  steps: Step[],
+  known: SubjectResult[],
+): SubjectResult[] {
+  const planned = steps.map(({ subject, command }) => subject ?? command);
+  const subjects = selection?.subjects ?? planned;
+  if (!independent || subjects.length < 2) {
+    return [];
+  }
+
+  const latest = new Map(known.map((result) => [result.subject, result]));
+  return subjects.flatMap((subject): SubjectResult[] => {
+    const result = latest.get(subject);
+    if (result) {
+      return [result];
+    }
+    return steps.length === 0 || planned.includes(subject)
+      ? []
+      : [{ subject, status: "Skipped", reason: selection?.skipped }];
+  });
 }
 
 export function runStep(request: Step["request"], report: Report): Promise<unknown> {

@@ -8,11 +8,21 @@ import { Store, useStore } from "../lib/store";
 import { navigate, route } from "../state/route";
 import { Button } from "../ui/button";
 import { Code } from "../ui/code";
+import { Failure } from "../ui/failure";
 import { FormErrors } from "../ui/frame";
 import { Busy, Notice } from "../ui/status";
 import { notify, notifyBriefly } from "../ui/toasts";
-import { type Action, type Form, type Outcome, runSteps, type Step } from "./action";
+import {
+  type Action,
+  type Form,
+  type Outcome,
+  resultsOf,
+  runSteps,
+  type Step,
+  type SubjectResult,
+} from "./action";
 import { passesChecks } from "./checks";
+import { Results } from "./results";
 import { recordTask } from "./tasks";
 
 const current = new Store<JSX.Element | null>(null);
@@ -45,6 +55,7 @@ async function runTask<V, R>(
   action: Action<V, R>,
   steps: Step[],
   report: Report,
+  summarize: (latest: SubjectResult[]) => SubjectResult[],
 ): Promise<Outcome> {
   const task = { id, title: action.title, startedAt: new Date().toISOString() };
   const show: Report = (progress) => {
@@ -55,10 +66,12 @@ async function runTask<V, R>(
   show("Working…");
   const outcome = await runSteps(steps, action.independent ?? false, show);
   const { errors, warnings } = outcome;
+  const results = summarize(outcome.results);
   recordTask({
     ...task,
     status: errors.length > 0 ? "Failed" : "Done",
-    problems: [...errors, ...warnings],
+    problems: results.length > 0 ? warnings : [...errors, ...warnings],
+    results,
   });
   return outcome;
 }
@@ -72,6 +85,7 @@ function Dialog<V, R>({ action }: { action: Action<V, R> }): JSX.Element {
   const [errors, setErrors] = useState<string[]>([]);
   const [claimed, setClaimed] = useState<string[]>([]);
   const [done, setDone] = useState<string[]>([]);
+  const [attempts, setAttempts] = useState<SubjectResult[]>([]);
   const [result, setResult] = useState<ComponentChildren>();
   useLayoutEffect(() => {
     dialog.current?.showModal();
@@ -87,6 +101,10 @@ function Dialog<V, R>({ action }: { action: Action<V, R> }): JSX.Element {
   const loss = action.destroys?.(values);
   // A result such as a token can only be shown once.
   const mustStay = progress !== "" && action.result !== undefined;
+  const summarize = (latest: SubjectResult[]): SubjectResult[] =>
+    resultsOf(action, all, [...attempts, ...latest]);
+  const results = summarize([]);
+  const failed = results.filter(({ status }) => status === "Failed");
   const unclaimed = errors.filter((error) => !claimed.includes(error));
   const claim = (error: string): void => setClaimed((former) => [...former, error]);
   const close = (): void => dialog.current?.close();
@@ -105,10 +123,11 @@ function Dialog<V, R>({ action }: { action: Action<V, R> }): JSX.Element {
       return;
     }
 
-    const outcome = await runTask(taskId, action, steps, setProgress);
+    const outcome = await runTask(taskId, action, steps, setProgress, summarize);
     const isOpen = dialog.current?.open;
     setProgress("");
     setErrors(outcome.errors);
+    setAttempts([...attempts, ...outcome.results]);
     setDone([...done, ...outcome.done]);
 
     for (const warning of outcome.warnings) {
@@ -152,12 +171,19 @@ function Dialog<V, R>({ action }: { action: Action<V, R> }): JSX.Element {
                 </fieldset>
               )}
               {loss && <Notice tone="warning">{loss} This cannot be undone.</Notice>}
+              {results.length > 0 && <Results results={results} />}
               {steps.length > 0 && <Code text={steps.map((step) => step.command).join("\n")} />}
             </>
           )}
         </div>
         <footer class="stack">
-          {unclaimed.length > 0 && <Notice tone="bad">{unclaimed.join("\n")}</Notice>}
+          {unclaimed.length > 0 && (
+            <Notice tone="bad">
+              {failed.length > 0
+                ? `${failed.length} of ${results.length} failed. Another attempt leaves out those that are done.`
+                : unclaimed.map((error) => <Failure key={error} error={error} />)}
+            </Notice>
+          )}
           {progress && <Busy>{progress}</Busy>}
           <div class="row end">
             <Button disabled={mustStay} onClick={close}>

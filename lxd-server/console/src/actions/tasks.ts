@@ -3,6 +3,7 @@
 import { Store } from "../lib/store";
 import { guardUnload } from "../state/route";
 import { caller } from "../state/session";
+import type { SubjectResult } from "./action";
 
 const SUCCESSES_MAX = 20;
 const INTERRUPTION =
@@ -16,6 +17,8 @@ export interface Task {
   progress?: string;
   /** The errors and the warnings. */
   problems: string[];
+  /** The results of an action on several objects. */
+  results?: SubjectResult[];
 }
 
 /** The tasks, newest first. */
@@ -57,7 +60,7 @@ export function restoreTasks(): void {
 function store(task: Task): void {
   const key = keyPrefix() + task.id;
   try {
-    if (task.problems.length > 0) {
+    if (task.problems.length > 0 || task.status === "Failed") {
       localStorage.setItem(key, JSON.stringify(task));
     } else {
       localStorage.removeItem(key);

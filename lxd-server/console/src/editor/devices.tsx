@@ -1,12 +1,16 @@
 import type { JSX } from "preact";
-import { useState } from "preact/hooks";
+import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { assignments } from "../lib/command";
 import { Button } from "../ui/button";
+import { Failure } from "../ui/failure";
 import { type Binding, Select, TextField } from "../ui/fields";
+import { useRejection } from "../ui/frame";
+import { Notice } from "../ui/status";
 import { type Config, type Devices, without } from "./document";
 import type { KeyTable } from "./help";
 import type { Inherited } from "./inheritance";
 import { Keys } from "./keys";
+import { errorsAbout, errorsOfDevice } from "./types";
 
 /** The keys with which a new device of each type begins. */
 const TEMPLATES: Devices = {
@@ -65,6 +69,7 @@ export function DeviceList({
             </Button>
           )}
         </div>
+        <DeviceRejection name={name} options={own ? keys : {}} />
         {own ? (
           <Keys
             value={keys}
@@ -95,6 +100,24 @@ export function DeviceList({
       )}
     </>
   );
+}
+
+/** Shows an error that names a device, but none of its fields. */
+function DeviceRejection({ name, options }: { name: string; options: Config }): JSX.Element | null {
+  const notice = useRef<HTMLDivElement>(null);
+  const ofFields = Object.entries(options).map(([key, value]) => errorsAbout(key, name, value));
+  const rejection = useRejection(
+    (error) => errorsOfDevice(name).test(error) && !ofFields.some((about) => about.test(error)),
+  );
+  useLayoutEffect(() => notice.current?.scrollIntoView({ block: "center" }), [rejection]);
+
+  return rejection ? (
+    <div ref={notice}>
+      <Notice tone="bad">
+        <Failure error={rejection} advice="Change or remove this device." />
+      </Notice>
+    </div>
+  ) : null;
 }
 
 function tableOf({ type = "", nictype = "bridged" }: Config): KeyTable {

@@ -7,6 +7,7 @@ import { useQuery } from "../state/query";
 import { useLeaveGuard } from "../state/route";
 import { Button } from "../ui/button";
 import { Code } from "../ui/code";
+import { Failure } from "../ui/failure";
 import { FormErrors } from "../ui/frame";
 import { Loaded, Notice } from "../ui/status";
 import { type CommandName, type Difference, type Draft, editCommand, pick } from "./document";
@@ -126,7 +127,9 @@ function SaveBar({ url, editing, command, isErrorAtField }: SaveBarProps): JSX.E
         (isErrorAtField ? (
           <Notice tone="warning">Not saved. Correct the marked value.</Notice>
         ) : (
-          <Notice tone="bad">{error}</Notice>
+          <Notice tone="bad">
+            <Failure error={error} advice="Correct your changes, or discard them." />
+          </Notice>
         ))}
       {conflict && (
         <Notice tone="bad">

@@ -54,7 +54,7 @@ export function Keys(props: KeysProps): JSX.Element {
         <Value
           label={key}
           hint={parent && `${origin} from ${parent.source}`}
-          about={errorsAbout(key, device)}
+          about={errorsAbout(key, device, own)}
           help={about}
           readOnly={readOnly || own === undefined}
           value={own ?? parent?.value ?? ""}

@@ -39,13 +39,21 @@ export function canShow({ control }: KeyType, value: string): boolean {
 }
 
 /** Returns a pattern for the errors that name a key of an object, or of one of its devices. */
-export function errorsAbout(key: string, device?: string): RegExp {
+export function errorsAbout(key: string, device?: string, value = ""): RegExp {
   const name = literal(key);
-  const owner = device === undefined ? '^(?!.*failed for ")' : `"${literal(device)}"`;
+  const owner = device === undefined ? '^(?!.*failed for ")' : errorsOfDevice(device).source;
 
   // A key without a dot, such as `size`, is also a word of sentences.
   const mention = key.includes(".") ? `(?<![\\w.-])${name}(?!\\.?[\\w-])` : `"${name}"`;
-  return new RegExp(`${owner}.*(?<!did you mean "?)${mention}`, "s");
+  // Other errors only name the value, as in `storage pool "fast"`.
+  const noun = literal(key.split(".").at(-1) ?? key);
+  const quotation = `\\b${noun}(?: path)? "${literal(value)}"`;
+  return new RegExp(`${owner}.*(?<!did you mean "?)(?:${mention}|${quotation})`, "s");
+}
+
+/** Returns a pattern for the errors that name a device. */
+export function errorsOfDevice(device: string): RegExp {
+  return new RegExp(`(?:[Dd]evice|failed for) "${literal(device)}"`);
 }
 
 function literal(text: string): string {

@@ -1,5 +1,10 @@
 const UNITS = ["B", "KiB", "MiB", "GiB", "TiB", "PiB"];
 
+/** A time in RFC 3339, or such as `2027/01/04 08:00 UTC` or `2027-01-04 08:00:00.1 +0000 UTC`. */
+const TIME =
+  /(?<![^\s(])(\d{4}[-/]\d\d[-/]\d\d)[T ](\d\d:\d\d(?::\d\d)?)(?:\.\d+)?(?:Z|([+-]\d\d:\d\d)|(?: \+0000)? UTC)/g;
+const DAY = /(?<=\bexpire[sd] on )\d{4}-\d\d-\d\d\b/g;
+
 /** The text of a missing value. */
 export const NONE = "–";
 
@@ -27,6 +32,18 @@ export function date(timestamp: string | null | undefined): string {
   return time > 0
     ? new Date(time).toLocaleString(undefined, { dateStyle: "medium", timeStyle: "short" })
     : NONE;
+}
+
+/** Rewrites the times in a text of the server like all others. Quoted names stay as they are. */
+export function withDates(text: string): string {
+  return text
+    .replace(TIME, (whole, day: string, time: string, offset: string = "Z") => {
+      const shown = date(`${day.replaceAll("/", "-")}T${time}${offset}`);
+      return shown === NONE ? whole : shown;
+    })
+    .replace(DAY, (day) =>
+      new Date(day).toLocaleDateString(undefined, { dateStyle: "medium", timeZone: "UTC" }),
+    );
 }
 
 export function count(amount: number, noun: string): string {
@@ -61,14 +78,15 @@ export function shortId(name: string): string {
   return name.replace(/^([0-9a-f]{12})[0-9a-f]{52}$|^([0-9a-f]{8})-[0-9a-f-]{27}$/, "$1$2");
 }
 
-/** Rewrites the server's reports of a missing heartbeat, which have timestamps with nanoseconds. */
+/** Rewrites the server's reports of a missing heartbeat, which have nanoseconds, and all times. */
 export function withoutPrecision(message: string): string {
   const offline = (_: string, minutes = "0", seconds = "0"): string => {
     const total = 60 * Number(minutes) + Number(seconds);
     return `Offline for ${Number(minutes) === 1 ? "1 min" : duration(total)}`;
   };
 
-  return message
+  const text = message
     .replace(/No heartbeat for (?:(\d+)m)?([\d.]+)s(?: \([^)]*\))?/, offline)
-    .replace(/No heartbeat since (\d{4}-[\d:.T-]+Z)/, (_, time) => `Offline since ${date(time)}`);
+    .replace("No heartbeat since", "Offline since");
+  return withDates(text);
 }

@@ -7,7 +7,8 @@ import { everywhere } from "../api/client";
 import { progressOf } from "../api/operations";
 import type { Change, History, Operation } from "../api/types";
 import { lxc } from "../lib/command";
-import { date, matches, sentence } from "../lib/format";
+import { explain } from "../lib/failure";
+import { date, matches, sentence, withDates } from "../lib/format";
 import { path, url } from "../lib/url";
 import { isClustered } from "../state/lists";
 import { mapResult, type Result, useQuery } from "../state/query";
@@ -175,7 +176,7 @@ function summaryOf({ action, source }: Change): JSX.Element {
 }
 
 function detailOf({ detail, error }: Change): string {
-  return [detail, error].filter(Boolean).join(": ");
+  return [withDates(detail ?? ""), explain(error ?? "").sentence].filter(Boolean).join(": ");
 }
 
 function keyOf(change: Change): string {

@@ -8,6 +8,7 @@ import { Store, useStore } from "../lib/store";
 import { parseAddress, url } from "../lib/url";
 import { isClustered } from "../state/lists";
 import { useQuery } from "../state/query";
+import { Failure } from "../ui/failure";
 import { Card } from "../ui/layout";
 import { objectName } from "../ui/links";
 import { Loaded } from "../ui/status";
@@ -19,11 +20,13 @@ const PAGE_SIZE = 5;
 /** The entries about work that never began. The table of the history has them. */
 const REJECTIONS = ["login-failed", "request-failed"];
 
-interface Failure {
+interface FailedWork {
   timestamp: string;
   title: string;
   author: string;
   error: string;
+  /** Whether the text stands for an error that the history does not have. */
+  isWithheld?: boolean;
 }
 
 /** The operations that have failed since the page was loaded, newest first. The server only lists them for seconds. */
@@ -71,7 +74,7 @@ function WitnessedFailures(): JSX.Element {
   );
 }
 
-function failureOf(change: Change): Failure {
+function failureOf(change: Change): FailedWork {
   const { timestamp, action, source, detail } = change;
   const advice = action.startsWith("offsite-")
     ? "The page Protection has the error."
@@ -81,14 +84,20 @@ function failureOf(change: Change): Failure {
   // A failed creation can have a whole list as its source.
   const { segments, project } = parseAddress(source);
   const subject = segments.length === 1 ? `in project ${project}` : objectName(source);
-  return { timestamp, title: `${work} ${subject}`, author: authorOf(change), error };
+  return {
+    timestamp,
+    title: `${work} ${subject}`,
+    author: authorOf(change),
+    error,
+    isWithheld: !change.error,
+  };
 }
 
-function FailureTable({ failures }: { failures: Failure[] }): JSX.Element {
-  const cell = ({ title, error }: Failure): JSX.Element => (
+function FailureTable({ failures }: { failures: FailedWork[] }): JSX.Element {
+  const cell = ({ title, error, isWithheld }: FailedWork): JSX.Element => (
     <>
       <strong>{title}</strong>
-      <p class="lines failure">{error}</p>
+      {isWithheld ? <p>{error}</p> : <Failure error={error} />}
     </>
   );
 

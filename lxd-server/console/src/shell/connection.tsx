@@ -3,6 +3,7 @@ import { useEffect, useRef } from "preact/hooks";
 import { hasStatus } from "../api/client";
 import { connectEvents, events } from "../api/events";
 import type { Member } from "../api/types";
+import { explain } from "../lib/failure";
 import { messageOf } from "../lib/format";
 import { useStore } from "../lib/store";
 import { useHeartbeat, useMembers } from "../state/lists";
@@ -28,8 +29,8 @@ export function ConnectionBanner(): JSX.Element | null {
     return (
       <div class="disconnected">
         <Notice tone="bad">
-          <strong>{messageOf(error)}.</strong> This is the last known state. The console reconnects
-          automatically.
+          <strong>{explain(messageOf(error)).sentence}.</strong> This is the last known state. The
+          console reconnects automatically.
           {members && <Alternatives members={members} />}
         </Notice>
       </div>

@@ -4,6 +4,7 @@ import { lxc } from "../lib/command";
 import { caller, logOut, type PublicServer } from "../state/session";
 import { Button } from "../ui/button";
 import { Code } from "../ui/code";
+import { Failure } from "../ui/failure";
 import { Card } from "../ui/layout";
 import { Notice } from "../ui/status";
 import { PasswordLogin, TokenLogin } from "./login-forms";
@@ -19,7 +20,11 @@ export function Login({
 }): JSX.Element {
   return (
     <Entrance title="Log in">
-      {problem && <Notice tone="bad">{problem}</Notice>}
+      {problem && (
+        <Notice tone="bad">
+          <Failure error={problem} advice="Try again, or ask an administrator." />
+        </Notice>
+      )}
       {!server && <Button onClick={() => location.reload()}>Try again</Button>}
       {server?.auth_methods.includes("oidc") && (
         <a class="button primary" href="/oidc/login">

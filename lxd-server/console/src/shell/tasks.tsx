@@ -1,9 +1,11 @@
 // The tasks in the drawer.
 
 import type { JSX } from "preact";
+import { Results } from "../actions/results";
 import { dismissTask, isRunning, isSuccess, type Task } from "../actions/tasks";
 import { date } from "../lib/format";
 import { Button, IconButton } from "../ui/button";
+import { Failure } from "../ui/failure";
 import { Badge, Busy, Empty, type Tone } from "../ui/status";
 
 const TONES: Record<Task["status"], Tone> = {
@@ -59,7 +61,7 @@ export function TaskList({ tasks }: { tasks: Task[] }): JSX.Element {
 }
 
 function Item({ task }: { task: Task }): JSX.Element {
-  const { title, status, progress, problems } = task;
+  const { title, status, progress, problems, results = [] } = task;
   const percent = /(\d+)%/.exec(progress ?? "")?.[1];
 
   return (
@@ -74,7 +76,16 @@ function Item({ task }: { task: Task }): JSX.Element {
       </div>
       {progress && <Busy>{progress}</Busy>}
       {percent && <progress aria-label={title} max={100} value={percent} />}
-      {problems.length > 0 && <p class="lines">{problems.join("\n")}</p>}
+      {results.length > 0 && <Results results={results} />}
+      {problems.map((problem) =>
+        status === "Failed" && results.length === 0 ? (
+          <Failure key={problem} error={problem} />
+        ) : (
+          <p key={problem} class="lines">
+            {problem}
+          </p>
+        ),
+      )}
     </li>
   );
 }

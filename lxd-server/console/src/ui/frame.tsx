@@ -2,6 +2,7 @@
 
 import { type ComponentChildren, createContext, type JSX } from "preact";
 import { useContext, useId, useLayoutEffect } from "preact/hooks";
+import { Failure } from "./failure";
 
 export interface FrameProps {
   label: string;
@@ -27,6 +28,18 @@ interface Attributes {
 
 export const FormErrors = createContext<ServerErrors>({ errors: [], claim: () => undefined });
 
+/** Returns the error of the server that belongs to a part of a form, and claims it. */
+export function useRejection(belongs: (error: string) => boolean): string | undefined {
+  const { errors, claim } = useContext(FormErrors);
+  const rejection = errors.find(belongs);
+  useLayoutEffect(() => {
+    if (rejection) {
+      claim(rejection);
+    }
+  }, [rejection]);
+  return rejection;
+}
+
 export function Frame({
   label,
   hint,
@@ -35,15 +48,13 @@ export function Frame({
   children,
 }: FrameProps & { children: (attributes: Attributes) => ComponentChildren }): JSX.Element {
   const id = useId();
-  const { errors, claim } = useContext(FormErrors);
-  const rejection = errors.find((text) => about?.test(text));
+  const rejection = useRejection((text) => about?.test(text) ?? false);
   const problem = error || rejection;
   const control = (): HTMLInputElement | null => document.querySelector(`[id="${id}"]`);
 
   useLayoutEffect(() => control()?.setCustomValidity?.(error ?? ""), [error]);
   useLayoutEffect(() => {
     if (rejection) {
-      claim(rejection);
       control()?.closest("details")?.setAttribute("open", "");
       control()?.scrollIntoView({ block: "center" });
     }
@@ -55,9 +66,9 @@ export function Frame({
       {children({ id, "aria-describedby": `${id}-notes`, "aria-invalid": Boolean(problem) })}
       <div id={`${id}-notes`} class="notes">
         {problem && (
-          <small class="error" role="alert">
-            {problem}
-          </small>
+          <div class="error" role="alert">
+            {error || <Failure error={rejection} advice="Change this value, and try again." />}
+          </div>
         )}
         {hint && <small>{hint}</small>}
       </div>

@@ -2,6 +2,7 @@ import type { ComponentChildren, JSX } from "preact";
 import { useState } from "preact/hooks";
 import { messageOf } from "../lib/format";
 import { Button } from "./button";
+import { Failure } from "./failure";
 import { FormErrors } from "./frame";
 import { Notice } from "./status";
 
@@ -32,7 +33,11 @@ export function RequestForm({ verb, look, send, children }: RequestFormProps): J
       <FormErrors.Provider value={{ errors: error ? [error] : [], claim }}>
         {children}
       </FormErrors.Provider>
-      {error && error !== claimed && <Notice tone="bad">{error}</Notice>}
+      {error && error !== claimed && (
+        <Notice tone="bad">
+          <Failure error={error} advice="Check your input, and try again." />
+        </Notice>
+      )}
       <Button look={look} disabled={isBusy}>
         {verb}
       </Button>

@@ -2,8 +2,10 @@
 
 import type { ComponentChildren, JSX } from "preact";
 import { hasStatus } from "../api/client";
+import { explain } from "../lib/failure";
 import { bytes, messageOf } from "../lib/format";
 import type { Result } from "../state/query";
+import { Failure } from "./failure";
 import { Icon, type IconName } from "./icon";
 
 export type Tone = "good" | "warning" | "bad" | "neutral";
@@ -106,7 +108,7 @@ export function Loaded<T>({ result: { data, error }, children }: LoadedProps<T>)
     return (
       <>
         {Boolean(error) && (
-          <p class="outdated" title={messageOf(error)}>
+          <p class="outdated" title={explain(messageOf(error)).sentence}>
             Last known state
           </p>
         )}
@@ -117,5 +119,11 @@ export function Loaded<T>({ result: { data, error }, children }: LoadedProps<T>)
   if (hasStatus(error, 403)) {
     return <Empty icon="person" title="Your permissions do not include this information" />;
   }
-  return error ? <Notice tone="warning">{messageOf(error)}</Notice> : <Busy>Loading…</Busy>;
+  return error ? (
+    <Notice tone="warning">
+      <Failure error={error} />
+    </Notice>
+  ) : (
+    <Busy>Loading…</Busy>
+  );
 }

@@ -95,7 +95,7 @@ test("files are uploaded, overwritten after a warning, downloaded and deleted", 
   expect(inside("ls '/srv/my site'")).toBe(ODD_NAME);
   await link(page, "/ srv").click();
   await button(await begin(row(page, "my site"), "Delete"), "Delete").click();
-  await expect(page.getByRole("alert")).toHaveText("Directory not empty");
+  await expect(page.getByRole("alert")).toHaveText(/^Directory not empty\s*Delete its contents/);
 });
 
 test("an upload reports its progress, and never overwrites a file unannounced", async ({

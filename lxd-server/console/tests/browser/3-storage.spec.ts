@@ -176,7 +176,7 @@ test("a project whose profile cannot be completed is rolled back", async ({ page
   );
   const dialog = await begin(page, "Create project", { Name: "undone" });
   await button(dialog, "Create").click();
-  await expect(dialog.getByRole("alert")).toHaveText("Out of order");
+  await expect(dialog.getByRole("alert")).toHaveText(/^Out of order\s*Try again/);
   expect(sh("lxc project list -f csv")).not.toContain("undone");
 
   await submit(dialog);

@@ -61,7 +61,7 @@ test("one form invites a read-only colleague, whose link works once", async ({ p
   await expect(ann.getByRole("alert")).toContainText("already used");
   await visit(ann, "");
   await logIn(ann, { Name: "ann", Password: NEW_PASSWORD });
-  await expect(ann.getByRole("alert")).toHaveText("Wrong name or password");
+  await expect(ann.getByRole("alert")).toHaveText(/^Wrong name or password\s*Check your input/);
   await logIn(ann, { Password: PASSWORD });
   await expect(heading(ann)).toHaveText("Overview");
   await ann.close();

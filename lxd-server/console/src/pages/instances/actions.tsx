@@ -29,7 +29,12 @@ export function PowerButtons({ instances }: { instances: ListedInstance[] }): JS
         can(one, "can_update_state") &&
         statuses.includes(one.state?.waiting ? "Waiting" : one.status),
     );
-    return affected.length > 0 && <ActionButton action={power(action, affected)} />;
+    const skipped = `Its status or your permissions do not allow you to ${action} it.`;
+    return (
+      affected.length > 0 && (
+        <ActionButton action={selecting(instances, skipped, power(action, affected))} />
+      )
+    );
   };
 
   return (
@@ -83,7 +88,7 @@ export function move(...instances: Instance[]): Action<MoveValues> {
     steps: (values) =>
       instances
         .filter(({ location }) => values.target && location !== values.target)
-        .map((one) => ({ ...moveStep(one, values), subject: subjectOf(one, instances) })),
+        .map((one) => ({ ...moveStep(one, values), subject: qualified(one) })),
   };
 }
 
@@ -135,7 +140,7 @@ function power(action: Power, instances: Instance[]): Action<{ force: boolean }>
       `Stopping deletes the ephemeral ${ephemeral.map(qualified).join(", ")} with all files.`,
     steps: ({ force }) =>
       instances.map((one) => ({
-        subject: subjectOf(one, instances),
+        subject: qualified(one),
         command: lxc(action, [one.name], {
           force,
           timeout: action !== "start" && !force && String(SHUTDOWN_SECONDS),
@@ -160,16 +165,16 @@ export function remove(instances: Instance[]): Action {
       `This deletes ${instances.map(qualified).join(", ")} with all files, snapshots and replicas. Custom volumes and off-site backups remain.`,
     steps: () =>
       instances.map((one) => ({
-        subject: subjectOf(one, instances),
+        subject: qualified(one),
         command: lxc("delete", [one.name], { project: one.project }),
         request: { method: "DELETE", url: instanceUrl(one) },
       })),
   };
 }
 
-/** Returns the name that precedes an error, unless the title of the action has it. */
-export function subjectOf(instance: Instance, all: Instance[]): string | undefined {
-  return all.length > 1 ? qualified(instance) : undefined;
+/** Lets an action also report the selected instances to which it does not apply. */
+export function selecting<V>(instances: Instance[], skipped: string, action: Action<V>): Action<V> {
+  return { ...action, selection: { subjects: instances.map(qualified), skipped } };
 }
 
 export function describe(instances: Instance[]): string {

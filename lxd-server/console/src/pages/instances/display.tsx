@@ -6,6 +6,7 @@ import { messageOf } from "../../lib/format";
 import type { InstanceName } from "../../state/instances";
 import { markTerminal, type Terminal } from "../../state/terminals";
 import { Button } from "../../ui/button";
+import { Failure } from "../../ui/failure";
 import { Badge, Notice } from "../../ui/status";
 
 export type Phase = "Connecting" | "Connected" | "Disconnected";
@@ -91,7 +92,11 @@ function Session({
         )}
         <Button onClick={reconnect}>Reconnect</Button>
       </div>
-      {error && <Notice tone="bad">{error}</Notice>}
+      {error && (
+        <Notice tone="bad">
+          <Failure error={error} advice="Check that the instance runs, and reconnect." />
+        </Notice>
+      )}
       <div class="display" onKeyDownCapture={leave}>
         <div ref={element} />
       </div>

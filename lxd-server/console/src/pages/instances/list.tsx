@@ -11,7 +11,7 @@ import { instancePage } from "../../ui/links";
 import { Empty, Loaded } from "../../ui/status";
 import { type Column, Table } from "../../ui/table";
 import { ProtectButton, useSurvivalColumn } from "../protection/column";
-import { isDeletable, isMovable, move, PowerButtons, remove } from "./actions";
+import { isDeletable, isMovable, move, PowerButtons, remove, selecting } from "./actions";
 import { addressesOf, typeOf } from "./facts";
 import { FilterBar, passes, useFilter, useFilters } from "./filters";
 import { LaunchButton } from "./launch";
@@ -95,11 +95,35 @@ function SelectionButtons({ instances }: { instances: ListedInstance[] }): JSX.E
     <>
       <PowerButtons instances={instances} />
       {withSnapshots.length > 0 && (
-        <ActionButton label="Snapshot" action={createSnapshot(withSnapshots)} />
+        <ActionButton
+          label="Snapshot"
+          action={selecting(
+            instances,
+            "It has an error, or you may not take snapshots of it.",
+            createSnapshot(withSnapshots),
+          )}
+        />
       )}
-      {movable.length > 0 && <ActionButton action={move(...movable)} />}
+      {movable.length > 0 && (
+        <ActionButton
+          action={selecting(
+            instances,
+            "It is on this member already, has an error, or you may not edit it.",
+            move(...movable),
+          )}
+        />
+      )}
       <ProtectButton instances={instances} />
-      {deletable.length > 0 && <ActionButton look="danger" action={remove(deletable)} />}
+      {deletable.length > 0 && (
+        <ActionButton
+          look="danger"
+          action={selecting(
+            instances,
+            "It is not stopped, or you may not delete it.",
+            remove(deletable),
+          )}
+        />
+      )}
     </>
   );
 }

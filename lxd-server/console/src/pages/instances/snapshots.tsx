@@ -13,7 +13,7 @@ import { Select, TextField } from "../../ui/fields";
 import { Card } from "../../ui/layout";
 import { Empty, Loaded } from "../../ui/status";
 import { Table } from "../../ui/table";
-import { describe, subjectOf } from "./actions";
+import { describe } from "./actions";
 
 /** Without this mode, the API leaves out the volumes, as LXD does. */
 const WITH_VOLUMES = "all-exclusive";
@@ -78,7 +78,7 @@ export function createSnapshot(instances: Instance[]): Action<{ name: string }> 
     steps: ({ name }) =>
       instances.map((one) => ({
         id: instanceKey(one),
-        subject: subjectOf(one, instances),
+        subject: qualified(one),
         command: lxc("snapshot", [one.name, name.trim()].filter(Boolean), { project: one.project }),
         request: checked({
           method: "POST",

@@ -7,6 +7,7 @@ import { instanceUrl, type ListedInstance } from "../../state/instances";
 import { isClustered } from "../../state/lists";
 import { useQuery } from "../../state/query";
 import { can } from "../../state/rights";
+import { ProblemText } from "../../ui/failure";
 import { Card, Facts } from "../../ui/layout";
 import { MemberLink } from "../../ui/links";
 import { Loaded, Notice } from "../../ui/status";
@@ -78,7 +79,7 @@ function ProtectionFacts({ one }: { one: Protection }): JSX.Element {
       )}
       {problemsOf(one).map((problem) => (
         <Notice key={problem} tone="warning">
-          {problem}
+          <ProblemText text={problem} />
         </Notice>
       ))}
       <Facts

@@ -5,6 +5,7 @@ import { useState } from "preact/hooks";
 import type { Finding } from "../../api/types";
 import { count, withoutPrecision } from "../../lib/format";
 import { Button } from "../../ui/button";
+import { ProblemText } from "../../ui/failure";
 import { Icon } from "../../ui/icon";
 import { Card } from "../../ui/layout";
 import { isIncident, memberOf, toneOf, useDoctor } from "./doctor";
@@ -52,7 +53,7 @@ function Item({ finding }: { finding: Finding }): JSX.Element {
     <li class={`finding ${toneOf([finding])}`}>
       <Icon name="alert" />
       <div class="stack">
-        <p class="lines">{withoutPrecision(finding.problem)}</p>
+        <ProblemText text={withoutPrecision(finding.problem)} />
         <Remedies finding={finding} />
       </div>
     </li>

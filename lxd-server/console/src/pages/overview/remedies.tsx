@@ -5,7 +5,7 @@ import type { Action } from "../../actions/action";
 import { ActionButton } from "../../actions/dialog";
 import { unchecked } from "../../api/routes";
 import type { Finding, Remedy, RemedyRequest } from "../../api/types";
-import { withoutPrecision } from "../../lib/format";
+import { withDates, withoutPrecision } from "../../lib/format";
 import { useHeartbeat } from "../../state/lists";
 import { canAdminister } from "../../state/rights";
 import { Checkbox } from "../../ui/fields";
@@ -27,7 +27,7 @@ export function Remedies({ finding }: { finding: Finding }): JSX.Element {
     <>
       {manual.map(({ purpose, command }) => (
         <small key={purpose + command}>
-          {purpose}
+          {withDates(purpose)}
           {purpose && command && ": "}
           {command && <code>{command}</code>}
         </small>
@@ -85,7 +85,7 @@ function apply(
     form: ({ bind }) => (
       <>
         <p>{effect}</p>
-        {loss && purpose && <small>{purpose}</small>}
+        {loss && purpose && <small>{withDates(purpose)}</small>}
         {condition && <Checkbox label={condition} {...bind("isConfirmed")} />}
       </>
     ),

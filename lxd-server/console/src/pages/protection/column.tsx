@@ -10,6 +10,7 @@ import { can } from "../../state/rights";
 import { Button } from "../../ui/button";
 import { Badge } from "../../ui/status";
 import type { Column } from "../../ui/table";
+import { selecting } from "../instances/actions";
 import { protect } from "./choose";
 
 const EVENTS: { key: keyof Survival; label: string }[] = [
@@ -77,7 +78,10 @@ function Survived({
 
 export function ProtectButton({ instances }: { instances: Instance[] }): JSX.Element | null {
   const editable = instances.filter((one) => can(one, "can_edit"));
+  const skipped = "It has this policy already, or you may not edit it.";
   return editable.length > 0 ? (
-    <Button onClick={() => openDialog(protect(...editable))}>Protect</Button>
+    <Button onClick={() => openDialog(selecting(instances, skipped, protect(...editable)))}>
+      Protect
+    </Button>
   ) : null;
 }

@@ -6,8 +6,9 @@ import { useCheck } from "../../actions/checks";
 import { call, hasStatus } from "../../api/client";
 import { checked } from "../../api/routes";
 import type { ProtectionLoss } from "../../api/types";
-import { count, messageOf, qualified } from "../../lib/format";
+import { count, qualified } from "../../lib/format";
 import type { Result } from "../../state/query";
+import { Failure } from "../../ui/failure";
 import { Notice } from "../../ui/status";
 
 /** The pause in typing after which the server is asked. */
@@ -51,7 +52,10 @@ function Losses({ data = [], error }: Answer): JSX.Element | null {
   if (error) {
     // Saving reports an invalid change.
     return hasStatus(error, 400) ? null : (
-      <p class="muted">The effect on protection could not be checked: {messageOf(error)}</p>
+      <div class="muted">
+        The effect on protection could not be checked.
+        <Failure error={error} advice="Check the page Protection after you have saved." />
+      </div>
     );
   }
 

@@ -4,6 +4,7 @@ import type { Moment, Protection } from "../../api/types";
 import { matches } from "../../lib/format";
 import { isClustered, useProtection } from "../../state/lists";
 import { isCurrent } from "../../state/query";
+import { ProblemText } from "../../ui/failure";
 import { Search } from "../../ui/fields";
 import { Card, Page } from "../../ui/layout";
 import { InstanceLink } from "../../ui/links";
@@ -100,7 +101,9 @@ function Verdict({ one, isChecked }: { one: Protection; isChecked: boolean }): J
     return (
       <>
         <Badge tone="bad">Needs attention</Badge>
-        <small class="lines">{problemsOf(one).join("\n")}</small>
+        <small>
+          <ProblemText text={problemsOf(one).join("\n")} />
+        </small>
       </>
     );
   }

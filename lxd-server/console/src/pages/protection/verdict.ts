@@ -10,7 +10,7 @@ import type {
   Subject,
   Survival,
 } from "../../api/types";
-import { date, duration, qualified } from "../../lib/format";
+import { date, duration, qualified, withDates } from "../../lib/format";
 
 export function subjectName(
   subject: Pick<Subject, "type" | "name" | "project"> & { pool?: string },
@@ -53,7 +53,7 @@ export function survives({ assessment }: Protection, event: keyof Survival): str
 /** Returns the problems, the command for a failover that waits, and the end of a suspension. */
 export function problemsOf({ assessment, suspended_until }: Protection): string[] {
   const problems = (assessment?.findings ?? []).map(({ code, problem, solution }) =>
-    code === "failover-waiting" ? `${problem}. ${solution}` : problem,
+    withDates(code === "failover-waiting" ? `${problem}. ${solution}` : problem),
   );
   return suspended_until
     ? [...problems, `Failovers are suspended until ${date(suspended_until)}`]

@@ -3,10 +3,11 @@
 import type { JSX } from "preact";
 import { useEffect, useLayoutEffect, useMemo, useState } from "preact/hooks";
 import type { Image } from "../../api/types";
-import { matches, messageOf } from "../../lib/format";
+import { matches } from "../../lib/format";
 import { url } from "../../lib/url";
 import { type Result, useQuery } from "../../state/query";
 import { Button } from "../../ui/button";
+import { Failure } from "../../ui/failure";
 import { type Binding, Select } from "../../ui/fields";
 import { Frame } from "../../ui/frame";
 import { Busy, Notice } from "../../ui/status";
@@ -99,13 +100,15 @@ export function ImagePicker({ project, stored, value, onChange }: ImagePickerPro
           <p class="muted">The server has no images for these hosts.</p>
         )}
         {Boolean(stored?.error) && !stored?.data && (
-          <Notice tone="warning">{messageOf(stored?.error)}</Notice>
+          <Notice tone="warning">
+            <Failure error={stored?.error} />
+          </Notice>
         )}
         {Boolean(catalog.error) && !catalog.data && (
           <Notice tone="warning">
             The images of {new URL(server).host} are not available.
             {all.length > 0 && " You can still use the stored ones."}
-            <small>{messageOf(catalog.error)}</small>
+            <Failure error={catalog.error} advice="Try again later, or choose another server." />
           </Notice>
         )}
         {source === "" && (

@@ -3,6 +3,7 @@ import { ActionButton } from "../../actions/dialog";
 import { count, sentence } from "../../lib/format";
 import { useQuery } from "../../state/query";
 import { canAdminister } from "../../state/rights";
+import { Failure } from "../../ui/failure";
 import { Card, Page } from "../../ui/layout";
 import { Badge, Empty, Loaded, type Tone } from "../../ui/status";
 import { Table } from "../../ui/table";
@@ -65,7 +66,7 @@ function statusOf({ status, error, queued }: NotificationTarget): JSX.Element {
   return (
     <>
       <Badge tone={TONES[status]}>{sentence(status)}</Badge>
-      <small class="failure">{error}</small>
+      {error && <Failure error={error} advice="Check the settings of the target, and test it." />}
       {queued > 0 && <small>{count(queued, "undelivered message")}</small>}
     </>
   );

@@ -1,10 +1,11 @@
 import type { JSX } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import type { Usage } from "../../api/types";
-import { bytes, messageOf } from "../../lib/format";
+import { bytes } from "../../lib/format";
 import { useStore } from "../../lib/store";
 import { useQuery } from "../../state/query";
 import { appearance } from "../../state/theme";
+import { Failure } from "../../ui/failure";
 import { Card } from "../../ui/layout";
 import { Empty, Loaded, Notice } from "../../ui/status";
 import type { Quantity } from "./plot";
@@ -71,7 +72,9 @@ function Graph({ usage, quantity }: { usage: Usage; quantity: Quantity }): JSX.E
         <small>Peak {quantity.format(peak)}</small>
       </figcaption>
       {error ? (
-        <Notice tone="warning">{messageOf(error)}</Notice>
+        <Notice tone="warning">
+          <Failure error={error} />
+        </Notice>
       ) : (
         <div ref={element} class="graph" aria-hidden="true" />
       )}

@@ -4,12 +4,14 @@ import type { JSX } from "preact";
 import { ActionButton } from "../../../actions/dialog";
 import { hasStatus } from "../../../api/client";
 import type { Instance } from "../../../api/types";
+import { explain } from "../../../lib/failure";
 import { date, matches, messageOf } from "../../../lib/format";
 import { url } from "../../../lib/url";
 import type { InstanceName } from "../../../state/instances";
 import { useQuery } from "../../../state/query";
 import { navigate, useParam } from "../../../state/route";
 import { Button } from "../../../ui/button";
+import { Failure } from "../../../ui/failure";
 import { Search } from "../../../ui/fields";
 import { Icon } from "../../../ui/icon";
 import { Card } from "../../../ui/layout";
@@ -78,7 +80,9 @@ function Browser({ instance: { name, project } }: { instance: InstanceName }): J
         )}
       </div>
       {!folder && hasStatus(error, 400, 404) ? (
-        <Notice tone="warning">{plainError(messageOf(error))}</Notice>
+        <Notice tone="warning">
+          <Failure error={plainError(messageOf(error))} advice="Open one of the folders above." />
+        </Notice>
       ) : (
         <Loaded result={result}>{(loaded) => <Listing key={path} folder={loaded} />}</Loaded>
       )}
@@ -197,7 +201,7 @@ async function follow(instance: InstanceName, link: string): Promise<void> {
     const search = isFolder ? undefined : parts.pop();
     navigate(url(pageOf(instance, pathOf(parts)), { search }));
   } catch (error) {
-    notify("warning", `The link ${link} cannot be followed: ${messageOf(error)}`);
+    notify("warning", `The link ${link} cannot be followed: ${explain(messageOf(error)).sentence}`);
   }
 }
 
