@@ -9,7 +9,11 @@ const SAVE_TIME_MS = 60_000;
 
 /** Returns the complete body of a response. */
 export async function receive(request: ApiRequest, report: Report): Promise<Blob> {
-  const response = await send(request);
+  return bodyOf(await send(request), report);
+}
+
+/** Like `receive`, for a response whose headers are needed too. */
+export async function bodyOf(response: Response, report: Report): Promise<Blob> {
   let received = 0;
   const counter = new TransformStream<Uint8Array, Uint8Array>({
     transform: (chunk, output) => {

@@ -2,8 +2,6 @@
 
 import type { JSX } from "preact";
 import { ActionButton } from "../../actions/dialog";
-import { call } from "../../api/client";
-import { checked } from "../../api/routes";
 import type { File } from "../../api/types";
 import { bytes, date } from "../../lib/format";
 import { url } from "../../lib/url";
@@ -15,9 +13,10 @@ import { Icon } from "../../ui/icon";
 import { Card, NotFound, Page } from "../../ui/layout";
 import { Empty, Loaded } from "../../ui/status";
 import { Table } from "../../ui/table";
-import { restoreBackup, type StoredBackup, selector, targetUrl } from "./actions";
+import { restoreBackup, type StoredBackup, targetUrl } from "./actions";
 import { useBackups } from "./backups";
-import { baseName, download, modeOf, restoreFile } from "./files";
+import { baseName, listFiles, modeOf } from "./contents";
+import { download, restoreFile } from "./files";
 import { subjectName } from "./verdict";
 
 export function BackupPage({ target, id }: { target: string; id: string }): JSX.Element {
@@ -51,23 +50,18 @@ export function BackupPage({ target, id }: { target: string; id: string }): JSX.
 function Directory({ backup }: { backup: StoredBackup }): JSX.Element {
   const path = useRoute().params.get("path") ?? "/";
   const parts = path.split("/").filter(Boolean);
-  const address = targetUrl(backup, "files");
-  const files = useQuery<File[]>(url(address, { id: backup.id, path }), {
+  const files = useQuery<File[]>(url(targetUrl(backup, "files"), { id: backup.id, path }), {
     every: 3600,
-    load: () =>
-      call(checked({ method: "POST", url: address, body: { source: selector(backup), path } })),
+    load: () => listFiles(backup, path),
   });
 
-  const buttons = (file: File): JSX.Element => (
-    <>
-      {file.type === "file" && backup.type === "instance" && (
+  const buttons = (file: File): JSX.Element | false =>
+    (file.type === "file" || file.type === "directory") && (
+      <>
         <ActionButton action={restoreFile(backup, file)} />
-      )}
-      {(file.type === "file" || file.type === "directory") && (
         <ActionButton action={download(backup, file)} />
-      )}
-    </>
-  );
+      </>
+    );
 
   return (
     <Card>

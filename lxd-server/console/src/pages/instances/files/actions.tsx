@@ -173,7 +173,7 @@ function placeOf({ instance, path }: Pick<Folder, "instance" | "path">): string 
   return `${path} of ${qualified(instance)}`;
 }
 
-function plainly(request: (report: Report) => Promise<unknown>): Step["request"] {
+export function plainly(request: (report: Report) => Promise<unknown>): Step["request"] {
   return (report) =>
     request(report).catch((error: unknown) => {
       throw new Error(plainError(messageOf(error)));
