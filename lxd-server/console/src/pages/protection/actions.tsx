@@ -6,7 +6,7 @@ import { date, qualified } from "../../lib/format";
 import { type RouteUrl, subpath, url } from "../../lib/url";
 import type { InstanceName } from "../../state/instances";
 import { Checkbox, TextField } from "../../ui/fields";
-import { MemberPicker, PoolPicker } from "../../ui/pickers";
+import { MemberPicker, PoolPicker, TargetPicker } from "../../ui/pickers";
 import { subjectName } from "./verdict";
 
 export { protect } from "./choose";
@@ -47,13 +47,14 @@ export function restoreCommand(backup: StoredBackup, destination: string, flags:
   });
 }
 
-export function backUp({ name, project }: InstanceName, target: string): Action {
+export function backUp({ name, project }: InstanceName, usual: string): Action<{ target: string }> {
   return {
-    title: `Back up ${qualified({ name, project })} to ${target}`,
+    title: `Back up ${qualified({ name, project })}`,
     verb: "Back up",
-    initial: {},
+    initial: { target: usual },
     description: "The backup includes the attached volumes. Keep rules do not delete it.",
-    steps: () => [
+    form: ({ bind }) => <TargetPicker {...bind("target")} />,
+    steps: ({ target }) => [
       {
         command: lxc("backup create", [target, name], { project }),
         request: checked({
@@ -61,6 +62,40 @@ export function backUp({ name, project }: InstanceName, target: string): Action 
           url: targetUrl({ target, project }, "backups"),
           body: { type: "instance", name },
         }),
+      },
+    ],
+  };
+}
+
+export function deleteBackup(backup: StoredBackup): Action {
+  const { target, id, created_at } = backup;
+  return {
+    title: `Delete a backup of ${subjectName(backup)}`,
+    verb: "Delete",
+    initial: {},
+    destroys: () => `This deletes the backup of ${date(created_at)} from ${target}.`,
+    steps: () => [
+      {
+        command: lxc("backup delete", [target, id.slice(0, 8)]),
+        request: {
+          method: "DELETE",
+          url: endpoint("/1.0/backup-targets/{name}/backups/{id}", target, id),
+        },
+      },
+    ],
+  };
+}
+
+export function checkTarget(target: string): Action {
+  return {
+    title: `Check backup target ${target}`,
+    verb: "Check",
+    initial: {},
+    description: "One member reads the whole repository to find damage.",
+    steps: () => [
+      {
+        command: lxc("backup target check", [target]),
+        request: { method: "POST", url: targetUrl({ target }, "check") },
       },
     ],
   };
