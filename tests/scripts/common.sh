@@ -31,6 +31,35 @@ hosts() {
     nextest --test hosts --filterset "test(/$SUITE_TESTS/)" "$@"
 }
 
+# Provides target/offsite/bin/rclone. Debian's has no S3 server, so unless a newer one is in PATH, micromamba installs it.
+install_rclone() {
+    if [ -e target/offsite/bin/rclone ]; then
+        return
+    elif rclone serve s3 --help 2>/dev/null | grep -q -- --auth-key; then
+        mkdir -p target/offsite/bin
+        ln -sf "$(command -v rclone)" target/offsite/bin/rclone
+    elif command -v micromamba >/dev/null; then
+        micromamba create --yes --quiet --prefix "$PWD/target/offsite" --channel conda-forge rclone
+    else
+        echo "The suite needs rclone 1.65 or later, or micromamba, in PATH." >&2
+        exit 1
+    fi
+}
+
+# Installs the OpenID Connect provider of tests/oidc into target/sso.
+install_provider() {
+    if ! node --eval 'process.exit(parseInt(process.versions.node) < 20 ? 1 : 0)'; then
+        echo "The suite needs Node 20 or later, and npm, in PATH." >&2
+        exit 1
+    fi
+
+    mkdir -p target/sso
+    cp -r tests/oidc/. target/sso
+    (cd target/sso && npm ci --ignore-scripts --no-audit --no-fund)
+    # The tests start programs without this PATH.
+    ln -sf "$(node --print process.execPath)" target/sso/node
+}
+
 # Prints the first requirement of simulated hosts that this machine lacks.
 missing_for_hosts() {
     if [ "$(id -u)" != 0 ]; then

@@ -41,6 +41,16 @@ test("a chain of causes becomes a sentence and a next step, and stays in the det
       'Failed to read "a: b": entity is odd',
       /Try again/,
     ],
+    [
+      'Backup target "far": restic failed: Stat: Access Denied',
+      'Backup target "far": Access Denied',
+      /Check the login/,
+    ],
+    [
+      'Backup target "far": restic failed: x509: certificate signed by unknown authority',
+      'Backup target "far": x509: certificate signed by unknown authority',
+      /certificate of the server's CA/,
+    ],
   ];
 
   for (const [chain, sentence, advice] of cases) {

@@ -9,6 +9,9 @@ project=browser
 if [ "${1:-}" = screenshot ]; then
     project=screenshot
     shift
+else
+    install_rclone
+    install_provider
 fi
 
 work=$(mktemp -d -p /var/tmp)

@@ -18,7 +18,7 @@ const REMARKS_MAX = 3;
 const SEPARATOR = /: (?=(?:[^"]*"[^"]*")*[^"]*$)(?![^(]*\))/;
 /** A link of a chain that only says where the cause occurred. */
 const CONTEXT =
-  /^(failed|unable to|could not|error\b|invalid (config|devices)$|device validation failed|add \w+ info)|^\w+ \w* ?error\b/i;
+  /^(failed|unable to|could not|error\b|invalid (config|devices)$|device validation failed|add \w+ info|restic failed$|(client\.)?(Stat|Head)$)|^\w+ \w* ?error\b/i;
 /** A cause that needs its context to be understood. */
 const BARE =
   /^[^A-Z]|\(os error \d+\)|^(No such|No space|Permission denied|Connection|Invalid argument|Operation not)/;
@@ -32,6 +32,8 @@ const ADVICE: [RegExp, string][] = [
   [/dynamically imported module/, "Reload the page."],
   [/^Wrong (name|password|code)/, "Check your input, and try again."],
   [/already used|has expired/, "Ask for a new one."],
+  [/restic failed.*(\(40[13]\)|signature|Access (Key|Denied))/, "Check the login of the target."],
+  [/unknown authority|UnknownIssuer/, "Enter the certificate of the server's CA."],
   [/not authorized|forbidden/i, "Ask an administrator for the permission."],
   [/no (quorum|majority|leader)|is offline/i, "Check the members on the page Cluster."],
   [/no space left|not enough (free )?(disk )?space/i, "Free some space, or enlarge the pool."],

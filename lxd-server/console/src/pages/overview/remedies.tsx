@@ -9,6 +9,7 @@ import { withDates, withoutPrecision } from "../../lib/format";
 import { useHeartbeat } from "../../state/lists";
 import { canAdminister } from "../../state/rights";
 import { Checkbox } from "../../ui/fields";
+import { addMember } from "../cluster/actions";
 import { failOver } from "../cluster/failover";
 import { removeDeadMember } from "../cluster/remove";
 import { memberOf } from "./doctor";
@@ -50,6 +51,17 @@ function controlOf(finding: Finding, remedy: Remedy, mayAct: boolean): JSX.Eleme
         Check protection
       </a>
     );
+  }
+
+  if (command.startsWith("lxc backup target check") && mayAct) {
+    return (
+      <a class="button" href="/ui/targets">
+        Check the target
+      </a>
+    );
+  }
+  if (command.startsWith("lxc cluster add") && mayAct) {
+    return <ActionButton look="primary" label="Add a member" action={addMember} />;
   }
 
   if (!request || !mayAct) {

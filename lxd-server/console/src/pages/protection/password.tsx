@@ -12,7 +12,7 @@ const SOURCES: Option[] = [
   { value: "generated", label: "Generate a password, for a new repository" },
   { value: "own", label: "Enter a password, or that of an existing repository" },
 ];
-const WRONG = /Wrong password for the repository/;
+export const WRONG_PASSWORD = /Wrong password for the repository/;
 
 export interface PasswordValues {
   source: string;
@@ -44,14 +44,14 @@ export function PasswordFields({
       <Select
         label="Encryption"
         options={SOURCES}
-        about={isGenerated ? WRONG : undefined}
+        about={isGenerated ? WRONG_PASSWORD : undefined}
         {...bind("source")}
       />
       {isGenerated ? (
         <Code label="Generated password" text={password} />
       ) : (
         <div class="grid">
-          <TextField label="Password" required secret about={WRONG} {...bind("typed")} />
+          <TextField label="Password" required secret about={WRONG_PASSWORD} {...bind("typed")} />
           <TextField
             label="Repeat the password"
             required

@@ -43,6 +43,10 @@ export function locationOf({ type, ...typed }: Place): string {
   return `${type}:${base}/${folder.replace(/^\/+/, "")}`;
 }
 
+export function typeOf(location: string): RepositoryType {
+  return (/^(sftp|s3|rest):/.exec(location)?.[1] ?? "directory") as RepositoryType;
+}
+
 /** Returns the reason why a text is not the address of a server. */
 export function serverProblem({ type, server }: Place): string | undefined {
   if (type === "directory") {

@@ -9,6 +9,7 @@ import { Button } from "../../ui/button";
 import { type Kind, USED_BY } from "../resources/kind";
 import { PROTECTION_TABS } from "../tabs";
 import { createPolicy, PolicyFields } from "./policy";
+import { TargetButtons, TargetStatus } from "./reach";
 import { describePolicy } from "./schedule";
 import { addTarget, TargetSchedules } from "./target";
 
@@ -53,7 +54,12 @@ export const targets: Kind<Target> = {
   name: ({ name }) => name,
   url: ({ name }) => path`/1.0/backup-targets/${name}`,
   command: ({ name }) => ({ noun: "backup target", operands: [name] }),
-  columns: [{ title: "Location", text: ({ url }) => url }, USED_BY],
+  columns: [
+    { title: "Location", text: ({ url }) => url },
+    { title: "Status", cell: (target) => <TargetStatus target={target} /> },
+    USED_BY,
+  ],
+  Details: TargetButtons,
   fields: ["description", "config"],
   form: (props) => (
     <StandardForm {...props} table={{ object: "network-backup-target" }}>

@@ -11,6 +11,7 @@ import { InstanceLink } from "../../ui/links";
 import { Badge, Empty, Loaded } from "../../ui/status";
 import { type Column, Table } from "../../ui/table";
 import { PROTECTION_TABS } from "../tabs";
+import { useFailures } from "./reach";
 import {
   ageOf,
   failoverOf,
@@ -97,12 +98,13 @@ function urgency(one: Protection): number {
 }
 
 function Verdict({ one, isChecked }: { one: Protection; isChecked: boolean }): JSX.Element {
-  if (needsAttention(one)) {
+  const failures = useFailures(one.target).data ?? [];
+  if (needsAttention(one) || failures.length > 0) {
     return (
       <>
         <Badge tone="bad">Needs attention</Badge>
         <small>
-          <ProblemText text={problemsOf(one).join("\n")} />
+          <ProblemText text={[...problemsOf(one), ...failures].join("\n")} />
         </small>
       </>
     );

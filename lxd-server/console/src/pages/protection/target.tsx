@@ -4,13 +4,14 @@ import type { JSX } from "preact";
 import type { Action, Form, Step } from "../../actions/action";
 import { checked } from "../../api/routes";
 import type { Config } from "../../editor/document";
-import { assignments, lxc } from "../../lib/command";
+import { assignments, filled, lxc } from "../../lib/command";
 import { type Binding, TextField } from "../../ui/fields";
 import { Notice } from "../../ui/status";
 import { bindKey, ScheduleField, TimeZoneNote } from "./fields";
+import { secretFiles, secretsOf } from "./login";
 import { PasswordFields, type PasswordValues, passwordOf, SheetButtons } from "./password";
 import { PlaceFields, type PlaceValues } from "./place";
-import { cleanKey, generatePassword, locationOf, type Sheet, serverProblem } from "./repository";
+import { generatePassword, locationOf, type Sheet, serverProblem } from "./repository";
 
 interface Values {
   place: PlaceValues;
@@ -28,7 +29,17 @@ export function addTarget(): Action<Values> {
     initial: {
       name: "",
       config: {},
-      place: { type: "sftp", server: "", port: "", user: "", folder: "", secret: "", key: "" },
+      place: {
+        type: "sftp",
+        server: "",
+        port: "",
+        user: "",
+        folder: "",
+        secret: "",
+        key: "",
+        region: "",
+        ca: "",
+      },
       encryption: {
         source: "generated",
         generated: generatePassword(),
@@ -88,30 +99,30 @@ function sheetOf({ name, place, encryption }: Values): Sheet {
 }
 
 function creation(values: Values): Step {
-  const { place, config } = values;
-  const { type } = place;
+  const { place } = values;
   const { name, location, password } = sheetOf(values);
-  const isWeb = type === "s3" || type === "rest";
-  const secrets = {
-    password,
-    access_key: isWeb ? place.user.trim() : "",
-    secret_key: isWeb ? place.secret.trim() : "",
-    ssh_key: type === "sftp" ? cleanKey(place.key) : "",
-  };
+  const secrets = secretsOf(place.type, place, password);
+  const config = { ...values.config, ...serverKeys(place) };
 
   return {
-    command: lxc("backup target add", [name, location, ...assignments(config)], {
-      "password-file": "password.txt",
-      "access-key-file": secrets.access_key && "access-key.txt",
-      "secret-key-file": secrets.secret_key && "secret-key.txt",
-      "ssh-key-file": secrets.ssh_key && "backup.key",
-    }),
+    command: lxc(
+      "backup target add",
+      [name, location, ...assignments(config)],
+      secretFiles(secrets),
+    ),
     request: checked({
       method: "POST",
       url: "/1.0/backup-targets",
       body: { name, url: location, config, secrets },
     }),
   };
+}
+
+function serverKeys({ type, region, ca }: PlaceValues): Config {
+  return filled({
+    "s3.region": type === "s3" ? region.trim() : "",
+    "tls.ca": type === "s3" || type === "rest" ? ca.trim() : "",
+  });
 }
 
 export function TargetSchedules(config: Binding<Config>): JSX.Element {

@@ -13,7 +13,7 @@ import { url } from "../../lib/url";
 import { isClustered } from "../../state/lists";
 import { can } from "../../state/rights";
 import { caller } from "../../state/session";
-import { type Binding, Checkbox, TextField } from "../../ui/fields";
+import { type Binding, Checkbox, TextArea, TextField } from "../../ui/fields";
 import { Card, Facts } from "../../ui/layout";
 import { SizeField } from "../../ui/size";
 import { Notice } from "../../ui/status";
@@ -114,6 +114,8 @@ function Field({
       return <AmountField {...props} {...{ min, max }} />;
     case "size":
       return <SizeField {...props} />;
+    case "certificate":
+      return <TextArea {...props} rows={2} />;
     default:
       return (
         <TextField
@@ -129,6 +131,10 @@ function textOf({ key, type, unset }: Setting, config: Config, help: KeyHelp[]):
   const value = config[key];
   if (value && isSecret(key, value)) {
     return HIDDEN;
+  }
+
+  if (value && type === "certificate") {
+    return "Stored";
   }
 
   const effective = value ?? unset ?? findHelp(help, key)?.fallback ?? "";

@@ -3,7 +3,7 @@
 export interface Setting {
   key: string;
   label: string;
-  type: "text" | "secret" | "number" | "size" | "switch";
+  type: "text" | "secret" | "certificate" | "number" | "size" | "switch";
   hint?: string;
   /** The text for a missing value, if it is not the default of the key. */
   unset?: string;
@@ -130,6 +130,12 @@ export const TOPICS: Topic[] = [
         hint: "Empty for a public client.",
       },
       { key: "oidc.groups.claim", label: "Claim with the groups", type: "text" },
+      {
+        key: "oidc.ca_cert",
+        label: "CA certificate",
+        type: "certificate",
+        hint: "Only for a provider with a private CA, in the PEM format.",
+      },
     ],
   },
   {
