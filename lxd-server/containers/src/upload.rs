@@ -6,6 +6,7 @@
 use std::fs::File;
 use std::io::{self, ErrorKind, Result, Seek, Write};
 use std::os::fd::{AsRawFd, OwnedFd};
+use std::os::unix::fs::PermissionsExt;
 
 use rustix::fs::{AtFlags, FallocateFlags, Mode, OFlags, fallocate, linkat, openat, unlinkat};
 use rustix::io::Errno;
@@ -18,6 +19,9 @@ use crate::flush;
 const MEMORY_BYTES_MAX: usize = 1 << 20;
 /// The places for larger contents if the directory of the file is not writable, as for a mounted file.
 const OTHER_DIRECTORIES: [&str; 3] = ["/", "/var/tmp", "/tmp"];
+
+/// The set-uid and set-gid bits.
+const SET_ID: u32 = 0o6000;
 
 /// The received contents of a file.
 pub(crate) struct Upload<'a> {
@@ -61,6 +65,7 @@ impl<'a> Upload<'a> {
 
         let mut file = self.files.write(self.path, new, append, modify)?;
         let former = file.metadata()?.len();
+        let permissions = file.metadata()?.permissions();
         let length = match &self.spool {
             Some(spool) => spool.metadata()?.len(),
             None => self.memory.len() as u64,
@@ -83,6 +88,11 @@ impl<'a> Upload<'a> {
         }
         if !append && former > length {
             file.set_len(length)?;
+        }
+
+        // The kernel clears these bits in each write by the root of a container.
+        if permissions.mode() & SET_ID != 0 {
+            file.set_permissions(permissions)?;
         }
         flush::file(file)
     }
@@ -138,6 +148,8 @@ mod tests {
     use std::os::unix::fs::{MetadataExt, symlink};
     use std::path::Path;
 
+    use rustix::thread::{CapabilitySet, capabilities, set_capabilities};
+
     use super::*;
     use crate::files::FileTree;
 
@@ -163,6 +175,26 @@ mod tests {
             let _unfinished = ["/old", "/new"].map(|path| receive(&files, path, size));
             assert_eq!(fs::read_to_string(root.path().join("old")).unwrap(), "old");
             assert_eq!(fs::read_dir(&root).unwrap().count(), 1);
+        }
+    }
+
+    #[test]
+    fn an_upload_keeps_the_set_uid_and_set_gid_bits() {
+        let mut own = capabilities(None).unwrap();
+        own.effective.remove(CapabilitySet::FSETID);
+        set_capabilities(None, own).unwrap();
+
+        for size in SIZES {
+            let root = tempfile::tempdir().unwrap();
+            let owner = fs::metadata(&root).unwrap();
+            let new = NewFile { uid: owner.uid(), gid: owner.gid(), mode: 0o6755 };
+            let files = files(root.path());
+
+            for state in ["new", "existing"] {
+                receive(&files, "/su", size).complete(new, false, Modify::default()).unwrap();
+                let mode = fs::metadata(root.path().join("su")).unwrap().mode();
+                assert_eq!(mode, 0o106_755, "{state} {size}");
+            }
         }
     }
 
