@@ -9,6 +9,7 @@ use serde_json::json;
 use super::remedy::in_project;
 use super::{Code, Finding, Method, Remedy};
 use crate::backups::Kind;
+use crate::cluster::STANDALONE;
 use crate::paths;
 use crate::protection::{Mode, Protection, Readiness};
 use crate::terminal::shell_word;
@@ -90,6 +91,8 @@ pub struct Circumstances {
     pub is_down: bool,
     /// Whether any member can take over its volumes, because they are in remote pools.
     pub is_remote: bool,
+    /// Whether the cluster has too few members for its failover or its replicas.
+    pub lacks_members: bool,
     /// Whether the lease of its member outlasts the usual one, as in a suspension.
     pub has_long_lease: bool,
     /// Whether all members with its data are outside the cluster groups of its project.
@@ -218,6 +221,7 @@ fn failover_state(one: &Protection, prospect: Option<&Finding>) -> FailoverState
 fn of_failover(one: &Protection, known: &Circumstances) -> Vec<Finding> {
     let Protection { name, project, outage, obstacle, .. } = one;
     let mut findings = Vec::new();
+    let growth = || known.lacks_members.then(|| add_member(one));
 
     if !outage.is_empty() {
         let finding =
@@ -226,19 +230,29 @@ fn of_failover(one: &Protection, known: &Circumstances) -> Vec<Finding> {
     }
     if !obstacle.is_empty() {
         let finding = Finding::new(Code::FailoverImpossible, obstacle);
-        findings.push(finding.with([remove_replicas(one)]));
+        findings.push(finding.with(growth()).with([remove_replicas(one)]));
     }
 
     for text in &one.problems {
         let finding = Finding::new(Code::InstanceNotProtected, text);
         let finding = Finding { caused_by: known.causes.get(text).cloned(), ..finding };
-        findings.push(finding.with([Remedy::check_replicas(name, project)]));
+        findings.push(finding.with([Remedy::check_replicas(name, project)]).with(growth()));
     }
 
     let test = || Remedy::advice("Test the failover, or check its requirements on the holders");
     let unchecked = |text| Finding::new(Code::NotChecked, text).with([test()]);
     findings.extend(one.unchecked.iter().map(unchecked));
     findings
+}
+
+fn add_member(one: &Protection) -> Remedy {
+    if one.location == STANDALONE {
+        return Remedy::advice("Form a cluster of three members");
+    }
+    Remedy::command(
+        "Add a member; missing replicas are then placed automatically",
+        "lxc cluster add NAME",
+    )
 }
 
 fn remove_replicas(one: &Protection) -> Remedy {

@@ -110,6 +110,18 @@ fn an_instance_only_survives_what_was_checked() {
 }
 
 #[test]
+fn a_cluster_that_is_too_small_is_offered_a_member_before_the_removal_of_replicas() {
+    let one = Protection { obstacle: "text".to_owned(), ..manual() };
+    let first_command = |lacks_members| {
+        let known = Circumstances { lacks_members, ..Circumstances::default() };
+        Assessment::new(&one, &known).findings[0].remedies[0].command.clone()
+    };
+
+    assert_eq!(first_command(true), "lxc cluster add NAME");
+    assert!(first_command(false).contains("replicas.count=0"));
+}
+
+#[test]
 fn an_incident_only_offers_the_commands_that_can_work() {
     let waiting = [assessed(manual(), &down())];
     let command = "lxc protect failover --member node1\n";

@@ -88,6 +88,9 @@ impl View {
 
         let mut usable = scope.replicas.iter().filter(|one| scope.usable(one).is_some());
         known.is_remote = scope.is_remote && scope.is_protected();
+        known.lacks_members = !scope.is_remote
+            && (self.members.len() < members::FAILOVER_MIN
+                || self.holders() < scope.settings.count);
         known.is_misplaced =
             !scope.is_remote && usable.all(|one| scope.forbidden.contains(&one.node));
     }
@@ -98,6 +101,11 @@ impl View {
             self.leases.describe(&mut draft.shown, owner, self.now);
             draft.known.has_long_lease = self.leases.is_long(owner.id);
         }
+    }
+
+    /// Returns the number of members that could hold a replica of an instance.
+    fn holders(&self) -> usize {
+        self.members.iter().filter(|member| !member.witness).count().saturating_sub(1)
     }
 
     fn replica(&self, scope: &Scope, replica: &Replica) -> Option<protection::Replica> {
@@ -160,8 +168,7 @@ impl View {
             problems.push(Problem { text, cause: None });
         }
 
-        let others = self.members.iter().filter(|member| !member.witness).count().saturating_sub(1);
-        let is_waiting = scope.report.is_none() && others >= count;
+        let is_waiting = scope.report.is_none() && self.holders() >= count;
         if assigned < count && !is_waiting {
             let text = format!("Only {assigned} of {count} replicas have a suitable member");
             let silent = self.members.iter().find(|member| !member.online && !member.witness);
