@@ -15,6 +15,9 @@ use crate::volumes::CUSTOM;
 pub const UNMIRRORED: &str =
     "snapshots and changes of the TPM and the UEFI variables since the last round";
 
+/// The condition of `loss_if_off`. A host that is only cut off can keep writing.
+const IF_OFF: &str = "if the host stopped when it went silent";
+
 /// Time for which a failover is reported, unless its former member still has newer data.
 const FAILOVER_REPORTED: SignedDuration = SignedDuration::from_hours(24);
 
@@ -221,6 +224,9 @@ pub struct Failover {
     pub to: String,
     /// The upper bound of the seconds of data that the new member lacks.
     pub loss: u64,
+    /// The lower value of `loss` if the former host stopped when it went silent. It is only set after a long silence.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub loss_if_off: Option<u64>,
     /// Whether `loss` only covers the disks of a machine. Its other data is that of the last round.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub disks_only: bool,
@@ -250,7 +256,12 @@ impl Failover {
         let mut parts = vec![match self.loss {
             0 if self.disks_only => format!("its disks lost no data, but it may lack {UNMIRRORED}"),
             0 => "no data was lost".to_owned(),
-            loss => format!("at most {loss} seconds of data were lost"),
+            loss => match self.loss_if_off {
+                Some(less) => format!(
+                    "at most {less} seconds of data were lost {IF_OFF}, and otherwise {loss}"
+                ),
+                None => format!("at most {loss} seconds of data were lost"),
+            },
         }];
         if !self.problem.is_empty() {
             parts.push(self.problem.clone());
@@ -286,6 +297,9 @@ pub struct PlannedFailover {
     pub starts: bool,
     /// The age of the replica in seconds.
     pub loss: u64,
+    /// The lower value of `loss` if the host of an offline member stopped when it went silent. It does not grow.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub loss_if_off: Option<u64>,
     /// The reason why the instance stays down, or empty. With a target, its start there has failed.
     pub reason: String,
     /// The reason why the instance may not start or work on its new member, or empty. It does not prevent the failover.
@@ -319,7 +333,11 @@ pub struct Suspension {
 }
 
 /// Describes the loss of a failover. It is an upper bound, so it is not rounded to larger units.
-pub fn describe_loss(seconds: u64) -> String {
+pub fn describe_loss(seconds: u64, if_off: Option<u64>) -> String {
+    if let Some(less) = if_off {
+        return format!("{} {IF_OFF}, otherwise {seconds}", describe_loss(less, None));
+    }
+
     match seconds {
         0 => "none on the disks".to_owned(),
         1 => "at most 1 second".to_owned(),

@@ -156,13 +156,23 @@ fn protection(text: &mut String, protection: &Protection) -> std::fmt::Result {
         writeln!(text, "  Problem: {problem}")?;
     }
     let Some(Failover {
-        date, from, to, loss, disks_only, snapshot, pending, problem, lacks, ..
+        date,
+        from,
+        to,
+        loss,
+        loss_if_off,
+        disks_only,
+        snapshot,
+        pending,
+        problem,
+        lacks,
+        ..
     }) = &protection.last_failover
     else {
         return Ok(());
     };
     writeln!(text, "  Last failover: {}, from {from} to {to}", minute(*date))?;
-    writeln!(text, "  Data lost: {}", describe_loss(*loss))?;
+    writeln!(text, "  Data lost: {}", describe_loss(*loss, *loss_if_off))?;
     if *disks_only {
         writeln!(text, "  Possibly lost: {UNMIRRORED}")?;
     }

@@ -79,7 +79,7 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
     for one in outcome.iter().filter(|one| !one.target.is_empty()) {
         let PlannedFailover { name, target, starts, loss, .. } = one;
         let verb = if *starts && one.problem.is_empty() { "started on" } else { "moved to" };
-        let loss = describe_loss(*loss);
+        let loss = describe_loss(*loss, one.loss_if_off);
         ctx.ui.note(format_args!("Instance {name} {verb} {target} (loss: {loss})"))?;
         if !one.problem.is_empty() && !stays_down(one) {
             ctx.ui.remark(format_args!(
@@ -170,11 +170,12 @@ fn rows(plan: &[PlannedFailover]) -> Rows {
         if one.disks_only {
             reason = format!("{reason}\nIt may lose {UNMIRRORED}").trim().to_owned();
         }
+        let loss = describe_loss(loss, one.loss_if_off);
         let (action, loss) = match (stays_down(one), starts) {
             (true, _) => ("STAY DOWN", String::new()),
-            (false, _) if !problem.is_empty() => ("AT RISK", describe_loss(loss)),
-            (false, true) => ("START", describe_loss(loss)),
-            (false, false) => ("MOVE", describe_loss(loss)),
+            (false, _) if !problem.is_empty() => ("AT RISK", loss),
+            (false, true) => ("START", loss),
+            (false, false) => ("MOVE", loss),
         };
         vec![name, project, action.to_owned(), target, loss, reason]
     };

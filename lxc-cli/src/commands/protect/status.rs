@@ -136,8 +136,9 @@ fn age(moment: Option<Moment>) -> String {
     moment.map(|moment| clock::duration(moment.age)).unwrap_or_default()
 }
 
-fn failover(Failover { date, from, loss, lacks, .. }: &Failover) -> String {
-    let mut text = format!("{} from {from}\nLoss: {}", clock::minute(*date), describe_loss(*loss));
+fn failover(Failover { date, from, loss, loss_if_off, lacks, .. }: &Failover) -> String {
+    let loss = describe_loss(*loss, *loss_if_off);
+    let mut text = format!("{} from {from}\nLoss: {loss}", clock::minute(*date));
     text.extend(lacks.iter().map(|volume| format!("\nDetached: {volume}")));
     text
 }

@@ -188,7 +188,7 @@ fn trouble(
     if peer.is_some_and(|peer| !peer.connected && peer.calls) {
         return Some((state, format!("Running, but {UNREACHABLE} {}", member.address)));
     }
-    let last = member.heartbeat.filter(|_| !member.online)?;
+    let last = member.silent_since()?;
     Some(("Offline", no_heartbeat_since(last, now)))
 }
 

@@ -1,9 +1,9 @@
 //! The write that gives an instance and its volumes to the member that takes over.
 
 use super::point_contents::{Arrival, Arriving};
-use crate::protection::plan::{outside_groups, seconds_since};
+use crate::protection::plan::{loss_if_off, outside_groups, seconds_since};
 use base::id::{FailoverId, MemberId, PointId, SnapshotId, VolumeId};
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use lxd_member::db::tables::failovers::{self, Failover, Original, Remainder};
 use lxd_member::db::tables::instances::{self, Instance};
 use lxd_member::db::tables::members;
@@ -17,6 +17,9 @@ use lxd_workloads::replicas::activation::insert_copy;
 use lxd_workloads::replicas::scope::Scope;
 use serde_json::Value;
 use shared_api::protection;
+
+/// The silence of the former owner after which the record of a failover also states the loss without it.
+const LONG_SILENCE: SignedDuration = SignedDuration::from_mins(1);
 
 /// A failover to the member `node`. Its ids and its date are chosen in advance, because its write may run several
 /// times.
@@ -79,11 +82,15 @@ impl Handover {
         }));
 
         let taken = replica.and_then(|one| scope.taken(one, self.date));
+        let silent_since = members::get(tx, row.node)?.and_then(|owner| owner.silent_since());
+        let silent_since =
+            silent_since.filter(|since| self.date.duration_since(*since) > LONG_SILENCE);
         let summary = protection::Failover {
             date: self.date,
             from: row.member.clone(),
             to,
             loss: taken.map_or(0, |taken| seconds_since(taken, self.date)),
+            loss_if_off: taken.and_then(|taken| loss_if_off(taken, silent_since?, self.date)),
             snapshot: String::new(),
             pending: true,
             acknowledged: false,

@@ -35,6 +35,8 @@ pub(crate) struct Step {
     pub reason: String,
     /// The reason why no failover could begin without the owner.
     pub loss_of_quorum: Option<String>,
+    /// The last contact with the owner, if it is offline.
+    pub silent_since: Option<Timestamp>,
     pub verdict: Verdict,
 }
 
@@ -70,7 +72,14 @@ impl Step {
     /// Returns a step that has yet to be judged. With a reason, it has no targets.
     pub(crate) fn new(scope: Scope, mut targets: Vec<Successor>, reason: String) -> Self {
         targets.retain(|_| reason.is_empty());
-        Self { scope, targets, reason, loss_of_quorum: None, verdict: Verdict::default() }
+        Self {
+            scope,
+            targets,
+            reason,
+            loss_of_quorum: None,
+            silent_since: None,
+            verdict: Verdict::default(),
+        }
     }
 
     pub(crate) fn priority(&self) -> i64 {
@@ -96,12 +105,15 @@ impl Step {
     pub(crate) fn show(&self, target: Option<&Successor>) -> PlannedFailover {
         let row = &self.scope.instance.row;
         let replica = target.filter(|_| !self.scope.is_remote);
+        let now = clock::now();
         PlannedFailover {
             project: row.project.clone(),
             name: row.name.clone(),
             target: target.map(|target| target.name.clone()).unwrap_or_default(),
             starts: target.is_some() && self.starts(),
-            loss: replica.map_or(0, |target| seconds_since(target.taken, clock::now())),
+            loss: replica.map_or(0, |target| seconds_since(target.taken, now)),
+            loss_if_off: replica
+                .and_then(|target| loss_if_off(target.taken, self.silent_since?, now)),
             disks_only: replica.is_some_and(|target| target.taken == Timestamp::MAX),
             reason: self.reason.clone(),
             problem: self.loss_of_quorum.clone().or_else(|| target?.problem()).unwrap_or_default(),
@@ -180,6 +192,8 @@ pub(crate) async fn present_members(ctx: &Context) -> Result<Vec<Member>> {
     let answering = lookup::answering(ctx).await?;
     let mut members = ctx.db.read_local(members::list).await?;
     for member in &mut members {
+        // Until the leader records an outage, the heartbeat is that of the member's last return.
+        member.heartbeat = member.silent_since();
         member.online =
             member.id == ctx.node.id() || answering.iter().any(|one| one.id == member.id);
     }
@@ -194,6 +208,18 @@ pub(crate) fn outside_groups(member: &str) -> String {
 /// Returns the whole seconds between two times, rounded up.
 pub(crate) fn seconds_since(earlier: Timestamp, now: Timestamp) -> u64 {
     u64::try_from(now.duration_since(earlier).as_millis()).unwrap_or(0).div_ceil(1000)
+}
+
+/// Returns the seconds of data that a replica lacks if the owner's host stopped when it went silent, unless they are no
+/// fewer than its age.
+pub(crate) fn loss_if_off(
+    taken: Timestamp,
+    silent_since: Timestamp,
+    now: Timestamp,
+) -> Option<u64> {
+    // The host may have run until its next heartbeat was due.
+    let loss = seconds_since(taken, silent_since) + 1;
+    (loss < seconds_since(taken, now)).then_some(loss)
 }
 
 /// Returns the failover of an instance to one of the responding `members`, whose order is left open.
@@ -232,7 +258,8 @@ fn step(scope: Scope, members: &[Member], if_tied: IfTied) -> Step {
         None => "",
     };
     let reason = reason.to_owned();
-    Step::new(scope, targets, reason)
+    let owner = members.iter().find(|one| one.id == scope.instance.row.node);
+    Step { silent_since: owner.and_then(Member::silent_since), ..Step::new(scope, targets, reason) }
 }
 
 #[cfg(test)]
@@ -243,5 +270,14 @@ mod tests {
     fn the_loss_is_rounded_up() {
         let at = |millis| Timestamp::from_millisecond(millis).unwrap();
         assert_eq!([1, 1000, 1001, -5].map(|now| seconds_since(at(0), at(now))), [1, 1, 2, 0]);
+    }
+
+    #[test]
+    fn the_loss_of_a_host_that_is_off_ends_with_its_last_heartbeat() {
+        let at = |second| Timestamp::from_second(second).unwrap();
+        let losses = [5, 60, 3600].map(|now| loss_if_off(at(0), at(5), at(now)));
+
+        assert_eq!(losses, [None, Some(6), Some(6)]);
+        assert_eq!(loss_if_off(Timestamp::MAX, at(5), at(60)), None);
     }
 }

@@ -72,6 +72,13 @@ pub struct Member {
     pub config: BTreeMap<String, String>,
 }
 
+impl Member {
+    /// Returns the time of the last contact, if the member is offline.
+    pub fn silent_since(&self) -> Option<Timestamp> {
+        self.heartbeat.filter(|_| !self.online)
+    }
+}
+
 /// A server that becomes a member.
 #[derive(Clone, Debug)]
 pub struct Joiner {
