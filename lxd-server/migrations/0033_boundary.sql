@@ -19,6 +19,12 @@ CREATE TABLE storage_volumes_imports (
     original INTEGER NOT NULL
 ) STRICT;
 
+-- The report of the latest self-test that a member has run, as JSON.
+CREATE TABLE selftest_report (
+    id INTEGER PRIMARY KEY CHECK (id = 1),
+    report TEXT NOT NULL
+) STRICT;
+
 -- Bridges with NAT stay open to hosts that route to them, unless they belong to a stack or only to restricted projects.
 WITH users (name, is_restricted) AS (
     SELECT value, project_id IN (SELECT project_id FROM projects_config

@@ -8,6 +8,7 @@ use lxd_member::access::{Action, Caller};
 use lxd_member::context::Context;
 use lxd_member::error::Result;
 use lxd_reports::{doctor, selftest};
+use serde_json::Value;
 use shared_api::cluster::SelftestPost;
 use shared_api::health::Finding;
 use shared_api::paths;
@@ -18,10 +19,15 @@ pub(super) fn routes() -> Router {
     Router::new(Scope::Server)
         .route(paths::CLUSTER_DOCTOR, get(findings).needs(Action::Observe))
         .route(paths::CLUSTER_SELFTEST, test)
+        .route(paths::CLUSTER_SELFTEST, get(report).needs(Action::Administer))
 }
 
 async fn findings(who: Caller, State(ctx): State<Context>) -> Result<Sync<Vec<Finding>>> {
     doctor::findings(&ctx, &who).await.map(Sync)
+}
+
+async fn report(State(ctx): State<Context>) -> Result<Sync<Option<Value>>> {
+    selftest::latest(&ctx).await.map(Sync)
 }
 
 async fn test(State(ctx): State<Context>, Body(options): Body<SelftestPost>) -> Result<Accepted> {

@@ -117,6 +117,7 @@ pub(super) const TABLE: &[(&str, &str, &str, &str)] = &[
     ("GET", "/1.0/cluster/tunnels", "---+", "v"),
     ("GET", "/1.0/cluster/upgrade", "---+", "v"),
     ("GET", "/1.0/cluster/roles", "--++", "*"),
+    ("GET", "/1.0/cluster/selftest", "---+", ""),
     ("POST", "/1.0/cluster/selftest", "---+", ""),
     ("GET", "/1.0/events", "--++", "vwouP"),
     ("GET", "/1.0/image-catalog", "--++", "P"),

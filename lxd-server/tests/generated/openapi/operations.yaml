@@ -323,6 +323,9 @@
   get:
     summary: Measure the tunnels between the members
 /1.0/cluster/selftest:
+  get:
+    summary: Get the report of the latest self-test
+    description: The result is null until a `POST` to this path has produced a report.
   post:
     summary: Run the self-test
     description: >-

@@ -70,7 +70,7 @@ const OMISSIONS: &[Omission] = &[
             failover_suspension failovers fences floating_addresses instances_reports key_rotation
             key_rotation_members leases networks_targets nodes_addresses nodes_chassis nodes_removed
             notification_alerts notification_messages placement_reservations removals replicas requests requests_steps
-            storage_volumes_imports warnings",
+            selftest_report storage_volumes_imports warnings",
         text: "Replicas, warnings, the results of backups and other records of the cluster's work, \
             because they are not settings",
     },

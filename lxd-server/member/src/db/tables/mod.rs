@@ -57,6 +57,7 @@ pub mod replicas;
 pub mod reports;
 pub mod requests;
 pub mod scope;
+pub mod selftest;
 pub mod snapshots;
 pub mod tokens;
 pub mod volume_imports;
