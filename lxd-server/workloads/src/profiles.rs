@@ -5,6 +5,7 @@ use crate::instances::{self, Reach};
 use base::id::ProjectId;
 use lxd_member::access::{Action, Caller, EntityType, Object, authorize};
 use lxd_member::context::Context;
+use lxd_member::db::tables::objects::{POOLS, State};
 use lxd_member::db::tables::{profiles, references};
 use lxd_member::db::{Database, Tx, new_id};
 use lxd_member::error::{Error, Kind, Result};
@@ -240,6 +241,7 @@ pub(crate) fn insert_checked(
     validate(tx, &home.name, profile)?;
     grants::check(tx, place.who, &home.name, None, &profile.devices)?;
     check_values(&profile.config, &profile.devices)?;
+    check_disks(tx, &profile.devices, &profile.devices)?;
     protect::check_names(tx, &profile.config)?;
     let subject = Subject::Profile(&profile.name);
     protect::check_schedules(tx, place.who, &home.name, subject, &profile.config)?;
@@ -292,6 +294,7 @@ async fn change(
         let keys = usable::changed(&old.config, &profile.config);
         let devices = usable::changed(&old.devices, &profile.devices);
         check_values(&keys, &devices)?;
+        check_disks(tx, &profile.devices, &devices)?;
         protect::check_names(tx, &keys)?;
         protect::check_schedules(
             tx,
@@ -386,6 +389,19 @@ fn validate(tx: &mut Tx<'_>, project: &str, profile: &profiles::Profile) -> Resu
     instance::validate_profile(&profile.config).map_err(Error::invalid)?;
     device::validate(&profile.devices).map_err(Error::invalid)?;
     check_networks(tx, project, None, &profile.devices)
+}
+
+/// Checks that the changed disks of a profile have their own paths, and that their pools exist.
+fn check_disks(tx: &mut Tx<'_>, all: &Devices, changed: &Devices) -> Result<()> {
+    usable::check_paths(all, changed).map_err(Error::invalid)?;
+
+    for (name, pool) in device::pools(changed) {
+        if POOLS.by_name(tx, pool)?.is_none_or(|found| found.state == State::Deleting) {
+            let reason = format!("The \"pool\" \"{pool}\" does not exist");
+            return Err(Error::invalid(device::failed(name, &reason)));
+        }
+    }
+    Ok(())
 }
 
 fn find(tx: &mut Tx<'_>, project: ProjectId, name: &str) -> Result<profiles::Profile> {

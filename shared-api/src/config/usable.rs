@@ -43,6 +43,8 @@ type Check = fn(&str, &str) -> Checked;
 const CHECKS: &[(&str, Check)] = &[
     (protect::SCHEDULE, |_, value| schedule(value)),
     (protect::TEST_SCHEDULE, |_, value| schedule(value)),
+    (setting::instance::BOOT_AUTOSTART_DELAY.name, |_, value| seconds(value)),
+    (setting::instance::BOOT_HOST_SHUTDOWN_TIMEOUT.name, |_, value| seconds(value)),
     ("environment.*", variable),
     ("limits.cpu.allowance", |_, value| allowance(value)),
     ("limits.kernel.*", kernel_limit),
@@ -126,6 +128,38 @@ pub fn check_devices(changed: &Devices) -> Result<(), Invalid> {
         .try_for_each(|(name, device)| check_device(device).map_err(|reason| failed(name, &reason)))
 }
 
+/// Replaces the negative numbers that earlier releases have accepted with values that have the same effect, so that a
+/// stored configuration can be used for a new object.
+pub fn modernize(config: &mut Map) {
+    use setting::instance::{BOOT_AUTOSTART_DELAY, BOOT_HOST_SHUTDOWN_TIMEOUT};
+
+    for (key, replacement) in [
+        (BOOT_AUTOSTART_DELAY.name, BOOT_AUTOSTART_DELAY.default),
+        (BOOT_HOST_SHUTDOWN_TIMEOUT.name, BOOT_HOST_SHUTDOWN_TIMEOUT.default),
+        ("limits.processes", "-1"),
+    ] {
+        if let Some(value) = config.get_mut(key).filter(|value| is_negative(value)) {
+            replacement.clone_into(value);
+        }
+    }
+}
+
+/// Checks that no changed disk has the path of another disk in a different spelling.
+pub fn check_paths(all: &Devices, changed: &Devices) -> Result<(), Invalid> {
+    let disks = all.iter().filter(|(_, device)| get(device, "type") == Some("disk"));
+    let paths = disks.filter_map(|(name, disk)| Some((name, get(disk, "path")?)));
+    let paths = Vec::from_iter(paths.map(|(name, path)| (name, Path::new("/").join(path))));
+
+    for (name, path) in paths.iter().filter(|(name, _)| changed.contains_key(*name)) {
+        // Paths are compared by their components.
+        if let Some((other, used)) = paths.iter().find(|one| one.0 != *name && one.1 == *path) {
+            let reason = format!("The \"path\" {} is already used by \"{other}\"", used.display());
+            return Err(failed(name, &reason));
+        }
+    }
+    Ok(())
+}
+
 /// Checks that the changed devices of an instance can be attached together with its others. The configuration and `all`
 /// include those of its profiles.
 pub fn check_together(
@@ -134,6 +168,8 @@ pub fn check_together(
     all: &Devices,
     changed: &Devices,
 ) -> Result<(), Invalid> {
+    check_paths(all, changed)?;
+
     for (name, device) in all.iter().filter(|(name, _)| changed.contains_key(*name)) {
         check_complete(kind, config, name, device).map_err(|reason| failed(name, &reason))?;
         let own: HashSet<String> = claims(config, name, device).into_iter().collect();
@@ -282,9 +318,18 @@ fn memory(value: &str) -> Checked {
 
 fn processes(value: &str) -> Checked {
     integer(value)?;
-    // Negative numbers stand for no limit.
-    let fits = value.parse::<i64>().is_ok_and(|count| count != 0 && count <= PROCESSES_MAX);
-    ensure(fits, || format!("The number of processes must be between 1 and {PROCESSES_MAX}"))
+    ensure(matches!(value.parse::<i64>(), Ok(-1 | 1..=PROCESSES_MAX)), || {
+        format!("The number of processes must be between 1 and {PROCESSES_MAX}, or -1 for no limit")
+    })
+}
+
+fn seconds(value: &str) -> Checked {
+    integer(value)?;
+    ensure(!is_negative(value), || "The number of seconds cannot be negative".to_owned())
+}
+
+fn is_negative(value: &str) -> bool {
+    value.parse::<i64>().is_ok_and(i64::is_negative)
 }
 
 fn modules(value: &str) -> Checked {

@@ -15,6 +15,9 @@ fn assert_problem(checked: Result<(), Invalid>, problem: &str, input: &str) {
 #[test]
 fn values_that_prevent_a_start_or_a_snapshot_are_rejected() {
     for (key, value, problem) in [
+        ("boot.autostart.delay", "0", ""),
+        ("boot.autostart.delay", "-5", "cannot be negative"),
+        ("boot.host_shutdown_timeout", "-1", "cannot be negative"),
         ("environment.A", "b \"c\" #d", ""),
         ("environment.A", "b\nlxc.a = b", "line breaks"),
         ("environment.A=B", "c", "cannot contain \"=\""),
@@ -32,6 +35,7 @@ fn values_that_prevent_a_start_or_a_snapshot_are_rejected() {
         ("limits.memory", "1%", ""),
         ("limits.memory", "512", "too low"),
         ("limits.processes", "-1", ""),
+        ("limits.processes", "-5", "between 1 and"),
         ("limits.processes", "0", "between 1 and"),
         ("limits.processes", "4194305", "between 1 and"),
         ("linux.kernel_modules", "ip_tables, nf-nat,", ""),
@@ -70,11 +74,17 @@ fn values_that_prevent_a_start_or_a_snapshot_are_rejected() {
 
 #[test]
 fn devices_that_cannot_be_attached_are_rejected() {
-    let present =
-        [("eth0", "type=nic host_name=a"), ("web", "type=proxy listen=tcp:0.0.0.0:80-89")];
+    let present = [
+        ("data", "type=disk path=/mnt/data source=/srv"),
+        ("eth0", "type=nic host_name=a"),
+        ("web", "type=proxy listen=tcp:0.0.0.0:80-89"),
+    ];
     for (name, words, problem) in [
         ("d", "type=disk path=/ pool=a", ""),
         ("d", "type=disk path=mnt/./a source=/srv", ""),
+        ("d", "type=disk path=/mnt/data/more source=/srv", ""),
+        ("d", "type=disk path=/mnt/data/ source=/srv", "already used by \"data\""),
+        ("d", "type=disk path=mnt//./data source=/srv", "already used by \"data\""),
         ("d", "type=disk source=/srv", "require a \"path\""),
         ("d", "type=disk path=//. source=/srv", "Nothing can be mounted"),
         ("d", "type=disk path=/proc/cpuinfo source=/srv/a", ""),
@@ -105,4 +115,23 @@ fn devices_that_cannot_be_attached_are_rejected() {
             .and_then(|()| check_together(InstanceKind::Container, &Map::new(), &all, &new));
         assert_problem(checked, problem, words);
     }
+}
+
+#[test]
+fn stored_disks_with_one_path_do_not_prevent_other_changes() {
+    let all = [("a", "type=disk path=/mnt"), ("b", "type=disk path=/mnt/"), ("c", "type=none")];
+    let all = Devices::from(all.map(|(name, words)| (name.to_owned(), device(words))));
+    let new = Devices::from([("c".to_owned(), device("type=none"))]);
+    assert_problem(check_paths(&all, &new), "", "c");
+}
+
+#[test]
+fn stored_negative_numbers_keep_their_effect_and_pass_the_checks() {
+    let mut config =
+        device("limits.processes=-5 boot.host_shutdown_timeout=-1 boot.autostart.delay=7");
+    modernize(&mut config);
+
+    let expected = "limits.processes=-1 boot.host_shutdown_timeout=30 boot.autostart.delay=7";
+    assert_eq!(config, device(expected));
+    assert_problem(check_keys(&config), "", expected);
 }

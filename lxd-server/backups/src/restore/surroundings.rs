@@ -16,7 +16,7 @@ use lxd_workloads::{profiles, volumes};
 use serde::{Deserialize, Serialize};
 use shared_api::config::placement::GROUP;
 use shared_api::config::protect::POLICY;
-use shared_api::config::{Devices, device};
+use shared_api::config::{Devices, device, usable};
 use shared_api::profiles::{Profile, ProfilesPost};
 
 /// Deletes an object that a restore has created for an instance, unless something uses it.
@@ -150,6 +150,7 @@ impl Restore<'_> {
             config.remove(GROUP);
         }
 
+        usable::modernize(&mut config);
         let devices = with_pools(tx, self.place.project, &devices)?;
         let new = ProfilesPost { config, description, devices, name };
         Ok(Some(AdaptedProfile { new, notes }))

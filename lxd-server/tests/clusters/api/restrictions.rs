@@ -44,6 +44,7 @@ const HARMLESS: &str = r#""config":{"limits.cpu":"2"},
 #[tokio::test(flavor = "multi_thread")]
 async fn only_administrators_may_use_dangerous_options_and_only_in_unrestricted_projects() {
     let (server, callers) = with_callers().await;
+    server.send_line(r#"POST /1.0/storage-pools {"name":"local","driver":"dir"}"#).await;
     for (project, restricted) in [("open", false), ("closed", true)] {
         for (caller, peer, admin) in &callers {
             let url = format!("/1.0/profiles?project={project}");

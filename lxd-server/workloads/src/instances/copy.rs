@@ -16,6 +16,7 @@ use lxd_member::operations::Progress;
 use lxd_resources::model::locks::instance_lock;
 use lxd_resources::model::projects::Place;
 use lxd_resources::model::{expand, links, root_disk};
+use shared_api::config::usable;
 use shared_api::config::{Map, device, disk_source};
 use shared_api::instances::identity::remove_own_keys;
 use shared_api::instances::{InstanceKind, InstanceSource, InstancesPost};
@@ -187,6 +188,9 @@ pub async fn inherit(ctx: &Context, place: &Place<'_>, request: &mut InstancesPo
         let root = root.to_owned();
         original.devices.remove(&root);
     }
+    // Clients repeat the keys of the original.
+    new.config.retain(|key, value| original.config.get(key) != Some(&*value));
+    usable::modernize(&mut original.config);
     original.config.append(&mut new.config);
     original.devices.append(&mut new.devices);
     (new.config, new.devices) = (original.config, original.devices);

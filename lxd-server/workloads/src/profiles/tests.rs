@@ -43,6 +43,10 @@ async fn invalid_profiles_are_rejected_with_lxds_error() {
             post("a", &[], &nic),
             "Device validation failed for \"d\": Failed loading device \"d\": Failed to load network \"nope\" for project \"default\": Network not found",
         ),
+        (
+            post("a", &[], &[("type", "disk"), ("path", "/"), ("pool", "nope")]),
+            "Device validation failed for \"d\": The \"pool\" \"nope\" does not exist",
+        ),
     ] {
         let error = insert(&db, ROOT, new_id(), request).await.unwrap_err();
         assert_eq!((error.kind, error.message.as_str()), (Kind::Invalid, text));
@@ -58,6 +62,8 @@ async fn invalid_profiles_are_rejected_with_lxds_error() {
 #[tokio::test(flavor = "multi_thread")]
 async fn patch_keeps_omitted_fields() {
     let db = testing::database().await;
+    let pool = &New { id: 7, name: "local", description: "", kind: "dir" };
+    db.write_idempotent(|tx| POOLS.insert(tx, pool)).await.unwrap();
     let root = [("type", "disk"), ("path", "/"), ("pool", "local")];
     let request = post("web", &[("user.a", "1"), ("user.b", "")], &root);
     insert(&db, ROOT, new_id(), request).await.unwrap();
@@ -84,6 +90,34 @@ async fn patch_keeps_omitted_fields() {
     assert_eq!(rejected.kind, Kind::Stale);
     let missing = change(&db, ROOT, "nope", accept_all, put).await.unwrap_err();
     assert_eq!(missing.message, "Failed to retrieve profile \"nope\": Profile not found");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_changed_values_of_a_stored_profile_are_checked() {
+    let db = testing::database().await;
+    let disk = |path| map(&[("type", "disk"), ("path", path), ("pool", "gone"), ("source", "v")]);
+    let stored = &profiles::Profile {
+        name: "old".to_owned(),
+        config: map(&[("limits.processes", "-5")]),
+        devices: Devices::from([("a".to_owned(), disk("/mnt"))]),
+        description: String::new(),
+    };
+    let id = new_id();
+    let write = db.write_idempotent(|tx| {
+        let home = lxd_resources::model::projects::home(tx, "default")?;
+        profiles::insert(tx, home.id, id, stored).map(drop)
+    });
+    write.await.unwrap();
+
+    let patch = Patch { config: map(&[("user.a", "1")]), ..Patch::default() };
+    change(&db, ROOT, "old", accept_all, Edit::Patch(patch)).await.unwrap();
+
+    for (path, problem) in [("/mnt/", "already used by \"a\""), ("/srv", "does not exist")] {
+        let devices = Devices::from([("b".to_owned(), disk(path))]);
+        let patch = Edit::Patch(Patch { devices, ..Patch::default() });
+        let error = change(&db, ROOT, "old", accept_all, patch).await.unwrap_err();
+        assert!(error.message.ends_with(problem), "{}", error.message);
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
