@@ -159,14 +159,14 @@ pub struct Project {
 impl From<Network> for networks::NetworksPost {
     fn from(network: Network) -> Self {
         let Network { config, description, name, kind, .. } = network;
-        Self { config, description, name, kind }
+        Self { config, description, name, kind, ..Self::default() }
     }
 }
 
 impl From<Pool> for storage::PoolsPost {
     fn from(pool: Pool) -> Self {
         let Pool { config, description, name, driver } = pool;
-        Self { config, description, name, driver }
+        Self { config, description, name, driver, ..Self::default() }
     }
 }
 

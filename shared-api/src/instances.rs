@@ -141,6 +141,9 @@ pub struct InstancesPost {
     /// Whether to start the instance when it has been created.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub start: bool,
+    /// Whether to delete the new instance if that start fails. LXD does not have this field.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub delete_on_failed_start: bool,
 }
 
 /// A request to replace the files of an instance.

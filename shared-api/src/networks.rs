@@ -1,5 +1,7 @@
 //! Networks: `/1.0/networks…`.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -42,6 +44,10 @@ pub struct NetworksPost {
     /// Empty means `bridge`.
     #[serde(rename = "type")]
     pub kind: String,
+    /// The member-specific keys by member. With an entry, one request creates the object on all members, or on none.
+    /// LXD does not have this field.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub member_config: BTreeMap<String, Map>,
 }
 
 /// The writable part of a [`Network`].
@@ -330,6 +336,7 @@ pub struct NetworkAclLogEntry {
 /// One side of a peering, which routes traffic directly between two OVN networks.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct NetworkPeer {
     pub description: String,
     #[serde(deserialize_with = "config::lenient")]

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::config::{self, Map};
 use crate::null;
+use crate::profiles::ProfilePut;
 
 /// The project that always exists, and that requests use unless they name another one.
 pub const DEFAULT: &str = "default";
@@ -49,6 +50,9 @@ pub struct ProjectsPost {
     /// The network for a NIC in the profile `default`.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub network: String,
+    /// The contents of the profile `default`. LXD does not have this field.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub profile: Option<ProfilePut>,
 }
 
 /// The writable part of a [`Project`].

@@ -1,5 +1,7 @@
 //! Storage pools: `/1.0/storage-pools…`.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 use crate::config::{self, Map};
@@ -34,6 +36,10 @@ pub struct PoolsPost {
     pub description: String,
     pub name: String,
     pub driver: String,
+    /// The member-specific keys by member. With an entry, one request creates the object on all members, or on none.
+    /// LXD does not have this field.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub member_config: BTreeMap<String, Map>,
 }
 
 /// The writable part of a [`Pool`].

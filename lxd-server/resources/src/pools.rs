@@ -68,7 +68,7 @@ impl ObjectKind for Pools {
     }
 
     fn validate(request: PoolsPost) -> Result<Requested> {
-        let PoolsPost { mut config, description, name, driver } = request;
+        let PoolsPost { mut config, description, name, driver, mut member_config } = request;
         let name: PoolName = name.parse().map_err(Error::invalid)?;
         if name.as_str().contains(char::is_whitespace) {
             return Err(Error::invalid("Storage name cannot contain white space"));
@@ -77,10 +77,12 @@ impl ObjectKind for Pools {
             return Err(Error::invalid("No driver provided"));
         }
         pool::driver(&driver).map_err(Error::invalid)?;
-        usable::check_keys(&config).map_err(Error::invalid)?;
-        // The server sets this key itself.
-        config.retain(|key, value| !value.is_empty() && key != INITIAL_SOURCE);
-        Ok(Requested { name: name.into(), kind: driver, description, config })
+        for config in member_config.values_mut().chain([&mut config]) {
+            usable::check_keys(config).map_err(Error::invalid)?;
+            // The server sets this key itself.
+            config.retain(|key, value| !value.is_empty() && key != INITIAL_SOURCE);
+        }
+        Ok(Requested { name: name.into(), kind: driver, description, config, member_config })
     }
 
     fn show(pool: Object, users: &Users, view: View) -> Pool {

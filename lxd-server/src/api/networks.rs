@@ -85,6 +85,12 @@ async fn create(
     require_allowed(&ctx, changer.caller(), &query, &request.name).await?;
     let name: NetworkName = request.name.parse().map_err(Error::invalid)?;
     check_keys(changer.caller(), &query, &config::Map::new(), &request.config)?;
+    for keys in request.member_config.values() {
+        if query.project() != projects::DEFAULT {
+            authorize(changer.caller(), Action::Administer, Entity::Server)?;
+        }
+        check_keys(changer.caller(), &query, &config::Map::new(), keys)?;
+    }
     request.name = changer.key(name.as_str());
     let location = scoped::url(&request.name);
     match query.target() {

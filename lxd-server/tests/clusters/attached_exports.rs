@@ -46,6 +46,19 @@ fn an_imported_instance_has_its_own_volumes_with_their_snapshots() -> Outcome {
 }
 
 #[test]
+fn an_import_without_a_target_is_placed_with_its_own_volume() -> Outcome {
+    let [one, _two] = cluster()?;
+    one.on("node1").post(LOCAL, json!({"name": "data"}))?;
+    one.on("node1").init("web", disk("data"))?;
+
+    one.import("/1.0/instances", "twin", &one.export(WEB, "stored")?)?;
+    assert_eq!(one.get("/1.0/instances/twin")?["location"], "node2");
+    assert_eq!(one.get(&format!("{LOCAL}/twin-data"))?["location"], "node2");
+    assert_eq!(source_of(&one, "twin")?, "twin-data");
+    Ok(())
+}
+
+#[test]
 fn the_export_of_a_writing_guest_has_its_disks_from_one_moment() -> Outcome {
     let [one] = cluster()?;
     launch(&one, json!({}))?;

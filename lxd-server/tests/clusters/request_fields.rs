@@ -87,6 +87,62 @@ fn a_new_project_gets_its_pool_and_network() -> Outcome {
 }
 
 #[test]
+fn a_project_is_created_together_with_its_profile_or_not_at_all() -> Outcome {
+    let [one] = cluster()?;
+    let create = |processes: &str| {
+        let profile = config("limits.processes", processes);
+        one.post("/1.0/projects", json!({"name": "team", "storage": "other", "profile": profile}))
+    };
+
+    rejected(create("-5"), "limits.processes");
+    create("50")?;
+    let profile = one.project("team").get("/1.0/profiles/default")?;
+    assert_eq!(profile["config"]["limits.processes"], "50");
+    assert_eq!(profile["devices"]["root"]["pool"], "other");
+    Ok(())
+}
+
+#[test]
+fn a_pool_with_the_keys_of_its_members_is_created_on_all_or_none() -> Outcome {
+    const POOLS: &str = "/1.0/storage-pools";
+    let [one, two] = cluster()?;
+    let request = |keys: Value| json!({"name": "new", "driver": "dir", "member_config": keys});
+    let source = two.path("elsewhere");
+    let own = request(json!({"node2": {"source": source}}));
+
+    rejected(one.on("node1").post(POOLS, own.clone()), "member_config");
+    rejected(one.post(POOLS, request(json!({"nope": {}}))), "Member nope");
+    rejected(one.post(POOLS, own.clone()), "elsewhere");
+    rejected(one.get(&format!("{POOLS}/new")), "not found");
+    assert!(!one.path("new").exists());
+
+    let inside = two.path("new");
+    std::fs::create_dir(&inside).unwrap();
+    one.post(POOLS, request(json!({"node2": {"source": inside}})))?;
+    let created = one.on("node2").get(&format!("{POOLS}/new"))?;
+    assert_eq!(created["config"]["source"], json!(inside));
+
+    rejected(one.post(POOLS, own), "already exists");
+    assert_eq!(one.get(&format!("{POOLS}/new"))?["status"], "Created");
+    Ok(())
+}
+
+#[test]
+fn a_new_instance_that_does_not_start_is_only_deleted_on_request() -> Outcome {
+    let [one] = cluster()?;
+    let request = json!({"start": true, "delete_on_failed_start": true});
+    one.init("web", request.clone())?;
+
+    one.containers.set_fault(Some(Fault::Start));
+    let kept = one.init("kept", json!({"start": true})).unwrap_err();
+    assert_eq!(one.init("gone", request).unwrap_err().text, kept.text.replace("kept", "gone"));
+    one.get("/1.0/instances/kept")?;
+    one.get("/1.0/instances/web")?;
+    rejected(one.get("/1.0/instances/gone"), "not found");
+    Ok(())
+}
+
+#[test]
 fn the_snapshot_of_a_volume_gets_its_description() -> Outcome {
     let [one] = cluster()?;
     one.post(LOCAL, json!({"name": "data", "description": "volume"}))?;

@@ -25,10 +25,11 @@ use lxd_resources::model::{names, policy, project_limits, protect};
 use lxd_resources::networks::scoped;
 use lxd_resources::pools::require_usable;
 use shared_api::config::project::{FEATURES, INITIAL, PROFILES, has, validate};
-use shared_api::config::{Devices, Map, usable};
+use shared_api::config::{Map, usable};
 use shared_api::name::ProjectName;
 use shared_api::operations::Operation;
 use shared_api::paths;
+use shared_api::profiles::ProfilePut;
 use shared_api::projects::{
     DEFAULT, Project, ProjectPut, ProjectState, ProjectStateResource, ProjectsPost,
 };
@@ -96,7 +97,7 @@ pub async fn retain_usable(
 /// Creates a project, with a profile `default` if it has its own profiles.
 pub async fn create(ctx: &Context, who: &Caller, request: ProjectsPost) -> Result<()> {
     let request = checked(request)?;
-    let devices = initial_devices(&request)?;
+    let initial = &initial_profile(&request)?;
     let ProjectsPost { config, description, name, storage, .. } = request;
     let new = &projects::Project { id: ProjectId::random(), name, description, config };
     let profile = new_id();
@@ -110,8 +111,11 @@ pub async fn create(ctx: &Context, who: &Caller, request: ProjectsPost) -> Resul
         if !storage.is_empty() {
             require_usable(tx, &storage)?;
         }
-        if !devices.is_empty() {
-            let default = profiles::Profile { devices: devices.clone(), ..default_profile(new) };
+        if let Some(ProfilePut { config, description, devices }) = initial.clone() {
+            let mut default = profiles::Profile { config, devices, ..default_profile(new) };
+            if !description.is_empty() {
+                default.description = description;
+            }
             return insert_checked(tx, Place { project: &new.name, who }, profile, &default)
                 .map(drop);
         }
@@ -300,28 +304,33 @@ fn default_profile(project: &projects::Project) -> profiles::Profile {
     profiles::Profile { name: DEFAULT.to_owned(), description, ..profiles::Profile::default() }
 }
 
-/// Returns the devices that the request for a project wants in its profile `default`.
-fn initial_devices(
-    ProjectsPost { config, storage, network, .. }: &ProjectsPost,
-) -> Result<Devices> {
+/// Returns the contents that the request for a project wants in its profile `default`, if it has any.
+fn initial_profile(
+    ProjectsPost { config, storage, network, profile, .. }: &ProjectsPost,
+) -> Result<Option<ProfilePut>> {
     let device = |options: [(&str, &str); 3]| {
         Map::from(options.map(|(key, value)| (key.to_owned(), value.to_owned())))
     };
 
-    let mut devices = Devices::new();
+    let mut wanted = profile.clone().unwrap_or_default();
+    wanted.config.retain(|_, value| !value.is_empty());
     if !storage.is_empty() {
         let disk = device([("type", "disk"), ("path", "/"), ("pool", storage)]);
-        devices.insert("root".to_owned(), disk);
+        wanted.devices.insert("root".to_owned(), disk);
     }
     if !network.is_empty() {
         let nic = device([("type", "nic"), ("name", "eth0"), ("network", network)]);
-        devices.insert("eth0".to_owned(), nic);
+        wanted.devices.insert("eth0".to_owned(), nic);
     }
 
-    if !devices.is_empty() && !has(config, PROFILES) {
-        return Err(Error::invalid(format_args!("\"storage\" and \"network\" need {PROFILES}")));
+    if wanted == ProfilePut::default() {
+        return Ok(None);
     }
-    Ok(devices)
+    if !has(config, PROFILES) {
+        let fields = "\"profile\", \"storage\" and \"network\"";
+        return Err(Error::invalid(format_args!("{fields} need {PROFILES}")));
+    }
+    Ok(Some(wanted))
 }
 
 fn is_empty(tx: &mut Tx<'_>, project: &projects::Project) -> Result<bool> {

@@ -52,8 +52,13 @@ pub(super) async fn create(stack: &Stack) -> anyhow::Result<()> {
 
     if stack.read::<Network>(&paths::network(&name)).await?.is_none() {
         let config = stack.marked(&name, traffic::bridge(&name));
-        let request =
-            NetworksPost { name: name.clone(), description, config, kind: "bridge".to_owned() };
+        let request = NetworksPost {
+            name: name.clone(),
+            description,
+            config,
+            kind: "bridge".to_owned(),
+            ..NetworksPost::default()
+        };
         stack.create(format_args!("create network {name}"), paths::NETWORKS, &request).await?;
     }
     Ok(())

@@ -95,7 +95,7 @@ pub(super) async fn create(ctx: &Context, arguments: &NewInstance) -> anyhow::Re
         source,
         instance_type: arguments.instance_type.clone().unwrap_or_default(),
         kind: if arguments.vm { InstanceKind::VirtualMachine.to_string() } else { kind },
-        start: false,
+        ..InstancesPost::default()
     };
     let target = context::target(arguments.target.as_deref());
     let path = client.in_project(paths::INSTANCES, &target);

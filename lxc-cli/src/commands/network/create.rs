@@ -34,6 +34,7 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
         name: network.name.clone(),
         kind: arguments.kind.clone().unwrap_or_default(),
         description: description.clone(),
+        ..NetworksPost::default()
     };
     let paths = [paths::NETWORKS, &paths::network(&network.name)];
     arguments.members.create(&client, paths, config, is_member_key, request).await?;

@@ -34,6 +34,7 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
         name: pool.name.clone(),
         driver: arguments.driver.clone(),
         description: description.clone(),
+        ..PoolsPost::default()
     };
     let paths = [paths::STORAGE_POOLS, &paths::storage_pool(&pool.name)];
     arguments.members.create(&client, paths, config, is_member_key, request).await?;

@@ -17,6 +17,7 @@ use lxd_member::peers::lookup;
 use lxd_member::peers::notify::{self, Notice};
 use serde::{Deserialize, Serialize};
 use shared_api::config::Map;
+use std::collections::BTreeMap;
 use std::marker::PhantomData;
 
 /// A requested object, validated as far as possible without the database.
@@ -30,6 +31,8 @@ pub struct Requested {
     pub description: String,
     /// The configuration without empty values.
     pub config: Map,
+    /// The member-specific keys by member, if this request also defines the object.
+    pub member_config: BTreeMap<String, Map>,
 }
 
 /// The state before the creation of an object began.
@@ -44,6 +47,10 @@ enum Before {
 /// Defines an object for one member, with its member-specific keys. Nothing is created yet.
 pub async fn define<K: ObjectKind>(ctx: &Context, target: &str, request: K::Request) -> Result<()> {
     let requested = &K::validate(request)?;
+    if !requested.member_config.is_empty() {
+        return Err(Error::invalid("A request with a target cannot have \"member_config\""));
+    }
+
     let id = new_id();
     ctx.db.write("define", |tx| define_for(tx, K::RULES, id, target, requested)).await
 }
@@ -53,6 +60,8 @@ pub async fn define<K: ObjectKind>(ctx: &Context, target: &str, request: K::Requ
 /// Offline members create their part when they are online again. If an online member fails, the object is in state
 /// "errored", and the member repeats its part until it succeeds or the object is deleted. The object can also be created
 /// again without keys. After a crash, this member completes the creation.
+///
+/// If the request has the keys of the members, a failure deletes the object instead.
 pub async fn create<K: ObjectKind>(ctx: &Context, who: &Caller, request: K::Request) -> Result<()> {
     let name = K::name(&request).to_owned();
     run_creation::<K>(ctx, request).await?;
@@ -84,7 +93,11 @@ async fn create_everywhere<K: ObjectKind>(
     let rules = K::RULES;
     let id = new_id();
     let node = ctx.node.id();
+    let is_self_contained = !requested.member_config.is_empty();
     let begin = ctx.db.write("create", |tx| {
+        if is_self_contained {
+            define_for_all(tx, rules, id, requested)?;
+        }
         let begun = begin(tx, rules, id, node, requested, config)?;
         let object = rules.find(tx, &requested.name)?;
         K::assign(tx, &object, &Map::new())?;
@@ -101,9 +114,14 @@ async fn create_everywhere<K: ObjectKind>(
         }
         Err(error) => (Err(error), before == Before::Nothing),
     };
+    let is_discarded = is_self_contained && created.is_err();
+    if is_discarded {
+        delete::discard_parts::<K>(ctx, &requested.name, id).await?;
+    }
+
     let state = if created.is_ok() { State::Created } else { State::Errored };
     let end = ctx.db.finish_request(created, |tx| {
-        if is_new {
+        if is_new || is_discarded {
             return delete::end::<K>(tx, id);
         }
         rules.tables.end_creation(tx, id, state)
@@ -149,6 +167,30 @@ pub fn check<K: ObjectKind>(request: K::Request) -> Result<Requested> {
     (K::RULES.check)(&requested.name, &requested.kind, &requested.config)
         .map_err(Error::invalid)?;
     Ok(requested)
+}
+
+/// Defines a new object for each member, with the keys that the request has for it.
+fn define_for_all(tx: &mut Tx<'_>, rules: &Rules, id: i64, requested: &Requested) -> Result<()> {
+    if rules.tables.by_name(tx, &requested.name)?.is_some() {
+        return Err(Error::conflict(format_args!("The {} already exists", rules.noun)));
+    }
+
+    let mut all = requested.member_config.clone();
+    for member in hosts(tx)? {
+        all.entry(member.name).or_default();
+    }
+    for (member, config) in all {
+        define_for(tx, rules, id, &member, &Requested { config, ..requested.clone() })
+            .map_err(|error| error.prefix(format_args!("Member {member}")))?;
+    }
+    Ok(())
+}
+
+/// Returns the members that get a part of a new object.
+fn hosts(tx: &mut Tx<'_>) -> Result<Vec<Member>> {
+    let mut members = members::without_witnesses(tx)?;
+    members.retain(|member| member.state != members::State::Joining);
+    Ok(members)
 }
 
 fn define_for(
@@ -197,8 +239,7 @@ fn begin(
     requested: &Requested,
     config: &Map,
 ) -> Result<(i64, Before)> {
-    let mut members = members::without_witnesses(tx)?;
-    members.retain(|member| member.state != members::State::Joining);
+    let members = hosts(tx)?;
     let Some(object) = rules.tables.by_name(tx, &requested.name)? else {
         if members.len() > 1 && (rules.needs_definition)(&requested.kind) {
             return Err(Error::invalid(format_args!(
@@ -293,6 +334,7 @@ mod tests {
             kind: "dir".to_owned(),
             description: "text".to_owned(),
             config: map(config),
+            member_config: BTreeMap::new(),
         }
     }
 

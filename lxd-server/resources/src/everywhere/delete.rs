@@ -81,8 +81,22 @@ pub(super) async fn resume<K: ObjectKind>(ctx: &Context, object: &Object) -> Res
     }
 }
 
+/// Deletes the parts of an object whose creation has failed. [`end`] records the remaining ones.
+pub(super) async fn discard_parts<K: ObjectKind>(ctx: &Context, name: &str, id: i64) -> Result<()> {
+    ctx.db.write_idempotent(|tx| K::RULES.tables.set_state(tx, id, State::Deleting)).await?;
+    if let Err(error) = remove_parts::<K>(ctx, name, id).await {
+        tracing::warn!(name, "The {} is deleted later: {}", K::RULES.noun, error.message);
+    }
+    Ok(())
+}
+
 /// Deletes all parts of an object, and then its row.
 async fn complete<K: ObjectKind>(ctx: &Context, name: &str, id: i64) -> Result<()> {
+    remove_parts::<K>(ctx, name, id).await?;
+    ctx.db.finish_request(Ok(()), |tx| end::<K>(tx, id)).await
+}
+
+async fn remove_parts<K: ObjectKind>(ctx: &Context, name: &str, id: i64) -> Result<()> {
     if let Some(object) = ctx.db.read_local(|tx| K::RULES.tables.by_name(tx, name)).await? {
         K::apply_shared(ctx, &object.kind).await?;
     }
@@ -91,12 +105,11 @@ async fn complete<K: ObjectKind>(ctx: &Context, name: &str, id: i64) -> Result<(
     let own = remove::<K>(ctx, name, Some(id));
     if K::SHARES {
         others.await?;
-        own.await?;
+        own.await
     } else {
         let (others, own) = tokio::join!(others, own);
-        others.and(own)?;
+        others.and(own)
     }
-    ctx.db.finish_request(Ok(()), |tx| end::<K>(tx, id)).await
 }
 
 /// Removes this host's part of an object, if it exists. `id` prevents the removal of a newer object with the same name.

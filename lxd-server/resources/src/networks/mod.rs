@@ -94,7 +94,7 @@ impl ObjectKind for Networks {
     }
 
     fn validate(request: NetworksPost) -> Result<Requested> {
-        let NetworksPost { mut config, description, name, kind } = request;
+        let NetworksPost { mut config, description, name, kind, mut member_config } = request;
         name_of(&name).parse::<NetworkName>().map_err(Error::invalid)?;
         let is_in_project = !Scope::of_key(&name).is_default();
         let kind = if kind.is_empty() { network::default_type(is_in_project) } else { &kind };
@@ -102,8 +102,13 @@ impl ObjectKind for Networks {
         if is_in_project && !ovn::is_logical(&kind) {
             return Err(Error::invalid("Network type does not support non-default projects"));
         }
-        config.retain(|_, value| !value.is_empty());
-        Ok(Requested { name, kind, description, config })
+        if !member_config.is_empty() {
+            scoped::require_member_keys(&kind)?;
+        }
+        for config in member_config.values_mut().chain([&mut config]) {
+            config.retain(|_, value| !value.is_empty());
+        }
+        Ok(Requested { name, kind, description, config, member_config })
     }
 
     fn show(network: Object, users: &Users, view: View) -> Network {

@@ -52,13 +52,18 @@ pub async fn key(ctx: &Context, project: &str, name: &str) -> Result<String> {
 
 /// Defines a network for one member. A pending logical network would escape the limits of its project.
 pub async fn define(ctx: &Context, target: &str, request: NetworksPost) -> Result<()> {
-    let kind = Networks::validate(request.clone())?.kind;
-    if capabilities(&kind).is_logical {
+    require_member_keys(&Networks::validate(request.clone())?.kind)?;
+    everywhere::define::<Networks>(ctx, target, request).await
+}
+
+/// Returns an error for a type of network that has no member-specific keys.
+pub(super) fn require_member_keys(kind: &str) -> Result<()> {
+    if capabilities(kind).is_logical {
         return Err(Error::invalid(format_args!(
             "Network type \"{kind}\" does not support member specific config"
         )));
     }
-    everywhere::define::<Networks>(ctx, target, request).await
+    Ok(())
 }
 
 /// Returns the interfaces on managed networks, of all instances that are not being deleted.

@@ -1,7 +1,7 @@
 //! Creating instances.
 
 use super::copied_volumes::CopiedVolumes;
-use super::delete::ReleaseInstance;
+use super::delete::{self, ReleaseInstance};
 pub(super) use super::origin::Origin;
 use super::origin::RequestedOrigin;
 use super::plan::{Planner, Root};
@@ -56,7 +56,7 @@ pub(super) struct Draft {
     pub(super) disks: Vec<NewDisk>,
 }
 
-/// Creates an instance on this member. If it is to start and does not, it remains.
+/// Creates an instance on this member.
 pub async fn create(
     ctx: &Context,
     place: Place<'_>,
@@ -117,10 +117,7 @@ pub async fn create(
         identities::report_released(&ctx, &draft, &Notes::new(&progress)).await;
         let source = instance_url(&draft.project, &draft.name);
         ctx.events.lifecycle_in(&draft.project, "instance-created", source, &draft.who, None);
-        if draft.request.start {
-            Box::pin(state::start_new(&ctx, &draft.who, draft.id)).await?;
-        }
-        Ok(())
+        Box::pin(draft.start_if_requested(&ctx)).await
     })
 }
 
@@ -194,6 +191,22 @@ impl Draft {
             uuid: Uuid::new_v4(),
             disks: Vec::new(),
         }
+    }
+
+    /// Starts the created instance if the request says so. After a failure, it remains by default.
+    pub(super) async fn start_if_requested(&self, ctx: &Context) -> Result<()> {
+        if !self.request.start {
+            return Ok(());
+        }
+
+        let started = Box::pin(state::start_new(ctx, &self.who, self.id)).await;
+        if started.is_err()
+            && self.request.delete_on_failed_start
+            && let Err(error) = Box::pin(delete::discard(ctx, &self.who, self.id)).await
+        {
+            tracing::warn!(name = self.name, "The new instance was not deleted: {}", error.chain());
+        }
+        started
     }
 
     /// Takes the architecture from the image or the original, and the type and profiles of the image if the request has none.

@@ -90,6 +90,20 @@ pub async fn delete(
     })
 }
 
+/// Deletes a new instance whose first start has failed, unless another request has started it.
+pub(super) async fn discard(ctx: &Context, who: &Caller, id: InstanceId) -> Result<()> {
+    let created = ctx.db.read_local(|tx| expand::by_id(tx, id)).await?;
+    let (_locked, Expanded { row, .. }) = lock_named(ctx, &created.row).await?;
+    if ctx.runtime.is_running(id) {
+        return Err(Error::invalid("Instance is running"));
+    }
+
+    delete_locked(ctx, &row).await?;
+    let source = instance_url(&row.project, &row.name);
+    ctx.events.lifecycle_in(&row.project, "instance-deleted", source, who, None);
+    Ok(())
+}
+
 /// Kills an instance during a clean stop, which may never release its lock. Returns whether it has.
 async fn interrupt(ctx: &Context, who: &Caller, found: &Expanded) -> Result<bool> {
     let id = found.row.id;

@@ -4,7 +4,7 @@ use super::create::{Draft, build};
 use super::exports::{self, Restored, attached, disk};
 use super::origin::Origin;
 use super::snapshots::{self, TemporarySnapshot};
-use super::{available_pool, identities, lock_named, migrated_volumes, refresh, state, task};
+use super::{available_pool, identities, lock_named, migrated_volumes, refresh, task};
 use crate::data::foreign::Foreign;
 use crate::data::link::Link;
 use crate::data::migration::{self, Offer, OfferedVolume, Wish};
@@ -100,10 +100,7 @@ pub fn receive_migration(
         Box::pin(async move {
             receive(&own, &link, &mut draft).await?;
             migration::confirm(&link).await;
-            if draft.request.start {
-                Box::pin(state::start_new(&own, &draft.who, draft.id)).await?;
-            }
-            Ok(())
+            Box::pin(draft.start_if_requested(&own)).await
         })
     })
 }

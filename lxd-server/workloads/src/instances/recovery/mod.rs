@@ -72,7 +72,7 @@ pub async fn known_pools(ctx: &Context) -> Result<Vec<PoolsPost>> {
         name: name.into(),
         driver,
         config,
-        description: String::new(),
+        ..PoolsPost::default()
     };
     Ok(all_on_host(ctx).await?.into_iter().map(shown).collect())
 }
