@@ -185,6 +185,7 @@ pub const INTERNAL_SHUTDOWN: &str = "/internal/shutdown";
 pub const INTERNAL_SQL: &str = "/internal/sql";
 pub const INTERNAL_STORAGE_POOL: &str = "/internal/storage-pools/{name}";
 pub const INTERNAL_STREAM: &str = "/internal/streams/{id}";
+pub const INTERNAL_USAGE: &str = "/internal/usage";
 pub const INTERNAL_VOLUMES: &str = "/internal/volumes";
 pub const INTERNAL_CLUSTER_ACCEPT: &str = "/internal/cluster/accept";
 pub const INTERNAL_CLUSTER_ACTIVATE: &str = "/internal/cluster/activate/{node}";

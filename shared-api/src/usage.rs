@@ -1,4 +1,4 @@
-//! The use of resources during the last day. LXD does not have these types.
+//! The use of resources during the last week. LXD does not have these types.
 
 use serde::{Deserialize, Serialize};
 
@@ -16,7 +16,7 @@ pub struct Usage {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(ts_rs::TS))]
 pub struct UsageSample {
-    /// The end of the period, in seconds since 1970.
+    /// The last measurement of the period, in seconds since 1970.
     pub time: i64,
     /// Number of busy cores.
     pub cpu: f64,
@@ -26,4 +26,8 @@ pub struct UsageSample {
     pub received: u64,
     /// Outgoing traffic in bytes per second.
     pub sent: u64,
+    /// Data read from disks in bytes per second.
+    pub read: u64,
+    /// Data written to disks in bytes per second.
+    pub written: u64,
 }

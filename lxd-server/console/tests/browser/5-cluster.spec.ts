@@ -53,7 +53,7 @@ test("the pages of a cluster in use are accessible, and have graphs", async ({ p
 
   for (const path of ["cluster/node2", "instances/measured"]) {
     await visit(page, path);
-    await expect(page.locator("canvas")).toHaveCount(3, SLOW);
+    await expect(page.locator("canvas")).toHaveCount(4, SLOW);
     await inspect(page, path.replace("/", "-"));
   }
 });

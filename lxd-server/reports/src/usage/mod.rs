@@ -1,136 +1,116 @@
-//! The usage of this member and of its instances during the last day, which is kept in memory.
+//! The usage of members and instances during the last week.
+//!
+//! Each member stores the samples that it takes in files, and sends a copy to one other member. A request merges the
+//! files of all responding members. The history therefore needs no part in moves and failovers, and is still available
+//! while its member is down.
 
+mod files;
+mod sampler;
 mod series;
 
+pub use sampler::Sampler;
+pub use series::{Average, Period, Sample};
+
 use base::clock;
-use base::id::InstanceId;
-use host::instance::Runtime;
-use host::resources::Reading;
-use lxd_member::context::{Context, FeatureState};
-use lxd_member::error::{ErrorContext, Result};
-use lxd_member::tasks::Task;
+use base::id::{InstanceId, MemberId};
+use base::limits;
+use futures::future::join_all;
+use lxd_member::context::Context;
+use lxd_member::db::Tx;
+use lxd_member::db::tables::members;
+use lxd_member::error::{Error, ErrorContext, Result};
+use lxd_member::peers::lookup::{self, OtherMember};
 use lxd_resources::model::expand;
-use parking_lot::{Mutex, MutexGuard};
-use series::Series;
-use shared_api::usage::{Usage, UsageSample};
-use std::collections::HashMap;
-use std::path::Path;
-use std::time::{Duration, Instant};
+use serde::{Deserialize, Serialize};
+use shared_api::paths;
+use shared_api::usage::Usage;
+use std::fmt;
+use std::path::PathBuf;
+use tokio::task::spawn_blocking;
+use tokio::time::timeout;
 
-/// Returns the usage of an instance of this member. Needs no quorum.
-pub async fn of_instance(ctx: &Context, project: &str, name: &str) -> Result<Usage> {
-    let id = ctx.db.read_local(|tx| expand::find(tx, project, name)).await?.row.id;
-    Ok(of(ctx, Subject::Instance(id)))
-}
+/// The folder of the files in the daemon's directory.
+const FOLDER: &str = "usage";
 
-/// Returns the usage of this member's host.
-pub fn of_host(ctx: &Context) -> Usage {
-    of(ctx, Subject::Host)
-}
-
-/// The task that adds a sample for the host and for each running instance.
-#[derive(Default)]
-pub struct Sampler {
-    previous: Option<Readings>,
-}
-
-impl Task<Context> for Sampler {
-    const PERIOD: Option<Duration> = Some(Duration::from_secs(60));
-
-    async fn run(&mut self, ctx: &Context) -> Result<()> {
-        let runtime = ctx.runtime.clone();
-        let taken = tokio::task::spawn_blocking(move || Readings::take(&*runtime)).await;
-        let readings = taken.context("read the counters").flatten().inspect_err(|error| {
-            tracing::warn!("The usage was not recorded: {}", error.chain());
-        })?;
-
-        if let Some(previous) = &self.previous {
-            record(&mut all_series(ctx), previous, &readings);
-        }
-        self.previous = Some(readings);
-        Ok(())
-    }
-}
-
-#[derive(Clone, Copy, PartialEq, Eq, Hash)]
-enum Subject {
-    Host,
+/// The subject of samples. Its id follows a rename, and never passes to a namesake.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum Subject {
+    Member(MemberId),
     Instance(InstanceId),
 }
 
-#[derive(Default)]
-struct State(Mutex<HashMap<Subject, Series>>);
-
-impl FeatureState for State {}
-
-/// The counters of the host and of all running instances.
-struct Readings {
-    taken: Instant,
-    by_subject: HashMap<Subject, Reading>,
+/// A request for the samples that a member has.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct Question {
+    subject: Subject,
+    period: Period,
 }
 
-impl Readings {
-    fn take(runtime: &dyn Runtime) -> Result<Self> {
-        let ids = Vec::from_iter(runtime.running(&|_| true).iter().map(|one| one.id));
-        let running = runtime.inspect(&ids, true).context("read the states of instances")?;
+/// The samples that a member has taken at one time.
+pub type Samples = Vec<(Subject, Sample)>;
 
-        let mut by_subject = HashMap::from([(Subject::Host, Reading::of_host(Path::new("/")))]);
-        for (id, inspection) in running {
-            by_subject.insert(Subject::Instance(id), Reading::of_instance(&inspection));
-        }
-        Ok(Self { taken: Instant::now(), by_subject })
-    }
-}
-
-fn of(ctx: &Context, subject: Subject) -> Usage {
-    all_series(ctx).get(&subject).unwrap_or(&Series::default()).usage()
-}
-
-fn all_series(ctx: &Context) -> MutexGuard<'_, HashMap<Subject, Series>> {
-    ctx.state::<State>().0.lock()
-}
-
-/// Adds the samples between two readings. The series of a deleted instance disappears with its last sample.
-fn record(all: &mut HashMap<Subject, Series>, previous: &Readings, current: &Readings) {
-    let now = clock::now().as_second();
-    all.values_mut().for_each(|series| series.expire(now));
-    all.retain(|_, series| !series.is_empty());
-
-    let elapsed = current.taken - previous.taken;
-    for (subject, after) in &current.by_subject {
-        if let Some(before) = previous.by_subject.get(subject) {
-            all.entry(*subject).or_default().add(sample(now, elapsed, before, after));
-        }
-    }
-}
-
-/// Returns the usage between two readings. A counter that a restart has reset gives 0.
-fn sample(time: i64, elapsed: Duration, before: &Reading, after: &Reading) -> UsageSample {
-    let elapsed = elapsed.max(Duration::from_millis(1));
-    let per_second = |bytes: u64| {
-        u64::try_from(u128::from(bytes) * 1000 / elapsed.as_millis()).unwrap_or(u64::MAX)
+/// Returns the usage of an instance. Needs neither a quorum nor its owner.
+pub async fn of_instance(
+    ctx: &Context,
+    project: &str,
+    name: &str,
+    period: Period,
+) -> Result<Usage> {
+    let find = |tx: &mut Tx<'_>| expand::find(tx, project, name).map(|found| found.row.id);
+    let id = match ctx.db.read_local(find).await {
+        Ok(id) => id,
+        // This member may not know a new instance yet.
+        Err(_) => ctx.db.read(find).await?,
     };
+    collect(ctx, Question { subject: Subject::Instance(id), period }).await
+}
 
-    UsageSample {
-        time,
-        cpu: after.cpu.saturating_sub(before.cpu).div_duration_f64(elapsed),
-        memory: after.memory,
-        received: per_second(after.received.saturating_sub(before.received)),
-        sent: per_second(after.sent.saturating_sub(before.sent)),
+/// Returns the usage of a member's host. Needs neither a quorum nor that member.
+pub async fn of_member(ctx: &Context, name: &str, period: Period) -> Result<Usage> {
+    let member = ctx.db.read_local(|tx| members::by_name(tx, name)).await?;
+    let member = member.ok_or_else(|| Error::not_found("Cluster member not found"))?;
+    collect(ctx, Question { subject: Subject::Member(member.id), period }).await
+}
+
+/// Returns the averages of the samples in this member's files.
+pub async fn answer(ctx: &Context, question: Question) -> Result<Vec<Average>> {
+    let folder = folder(ctx);
+    let read = spawn_blocking(move || files::read(&folder, question.subject)).await;
+    let samples = read.context("wait for the usage")?.context("read the usage")?;
+    Ok(series::averages(samples, question.period, clock::now().as_second()))
+}
+
+/// Adds samples to this member's files.
+pub async fn store(ctx: &Context, samples: Samples) -> Result<()> {
+    let folder = folder(ctx);
+    let written = spawn_blocking(move || files::write(&folder, &samples)).await;
+    written.context("wait for the usage")?.context("store the usage")
+}
+
+impl fmt::Display for Subject {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Member(id) => write!(f, "member-{id}"),
+            Self::Instance(id) => write!(f, "instance-{id}"),
+        }
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
+async fn collect(ctx: &Context, question: Question) -> Result<Usage> {
+    let others = lookup::answering(ctx).await?;
+    let answers = join_all(others.iter().map(|member| ask(member, question))).await;
 
-    #[test]
-    fn counters_become_rates_unless_they_were_reset() {
-        let minute = Duration::from_secs(60);
-        let before = Reading { cpu: minute, memory: 1, received: 600, sent: 600 };
-        let after = Reading { cpu: 3 * minute, memory: 5, received: 1800, sent: 60 };
+    let mut all = answer(ctx, question).await?;
+    all.extend(answers.into_iter().flatten().flatten());
+    Ok(series::merge(all, question.period))
+}
 
-        let expected = UsageSample { time: 7, cpu: 2.0, memory: 5, received: 20, sent: 0 };
-        assert_eq!(sample(7, minute, &before, &after), expected);
-    }
+/// Returns the averages of another member, unless it does not answer in time.
+async fn ask(member: &OtherMember, question: Question) -> Option<Vec<Average>> {
+    let answer = member.remote.post(paths::INTERNAL_USAGE, &question);
+    timeout(limits::STATE_TIMEOUT, answer).await.ok()?.ok()
+}
+
+fn folder(ctx: &Context) -> PathBuf {
+    ctx.dir.join(FOLDER)
 }

@@ -1,132 +1,181 @@
-//! A day of samples in a fixed amount of memory. A series that grows too long is averaged over longer periods.
+//! Samples, and their averages over the intervals of a graph.
 
+use host::resources::Reading;
+use lxd_member::error::{Error, Result};
+use serde::{Deserialize, Serialize};
 use shared_api::usage::{Usage, UsageSample};
-use std::mem;
+use std::array;
+use std::cmp::Reverse;
+use std::time::Duration;
 
-const DAY: i64 = 24 * 3600;
-/// The lengths of periods in seconds. Each divides the next.
-const INTERVALS: [u32; 4] = [60, 180, 360, 720];
-/// The number of periods above which the next interval is used.
-const PERIODS_MAX: usize = 120;
+/// The number of values in a sample.
+pub(super) const VALUES: usize = 6;
 
-/// The samples of a host or an instance.
-#[derive(Default)]
-pub(super) struct Series {
-    /// The place of the interval in [`INTERVALS`].
-    level: usize,
-    periods: Vec<Period>,
+/// The time up to now that a graph covers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Period {
+    Hour,
+    Day,
+    Week,
 }
 
-/// The samples within one interval.
-struct Period {
-    average: UsageSample,
-    count: u32,
+/// The usage during one minute.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Sample {
+    /// The end, in seconds since 1970.
+    pub time: i64,
+    /// The other fields of [`UsageSample`], in their order.
+    pub values: [f32; VALUES],
 }
 
-impl Series {
-    /// Adds the latest sample.
-    pub(super) fn add(&mut self, sample: UsageSample) {
-        self.push(Period { average: sample, count: 1 });
-
-        if self.periods.len() > PERIODS_MAX && self.level + 1 < INTERVALS.len() {
-            self.level += 1;
-            for period in mem::take(&mut self.periods) {
-                self.push(period);
-            }
-        }
-    }
-
-    /// Removes the samples that are older than a day, or in the future because the clock was set back.
-    pub(super) fn expire(&mut self, now: i64) {
-        self.periods.retain(|period| (now - DAY..=now).contains(&period.average.time));
-    }
-
-    pub(super) fn is_empty(&self) -> bool {
-        self.periods.is_empty()
-    }
-
-    pub(super) fn usage(&self) -> Usage {
-        let samples = self.periods.iter().map(|period| period.average).collect();
-        Usage { interval: INTERVALS[self.level], samples }
-    }
-
-    fn push(&mut self, new: Period) {
-        let interval = i64::from(INTERVALS[self.level]);
-        match self.periods.last_mut() {
-            Some(last) if last.average.time / interval == new.average.time / interval => {
-                last.merge(&new);
-            }
-            _ => self.periods.push(new),
-        }
-    }
+/// The average of the samples that one member has of an interval.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct Average {
+    sample: Sample,
+    count: usize,
 }
 
 impl Period {
-    fn merge(&mut self, later: &Self) {
-        let count = self.count + later.count;
-        let cpu = |period: &Self| period.average.cpu * f64::from(period.count);
-        let mean = |value: fn(&UsageSample) -> u64| {
-            let total = |period: &Self| value(&period.average).saturating_mul(period.count.into());
-            total(self).saturating_add(total(later)) / u64::from(count)
+    /// Parses the parameter of a request, whose default is a day.
+    pub fn parse(text: Option<&str>) -> Result<Self> {
+        match text {
+            Some("hour") => Ok(Self::Hour),
+            Some("day") | None => Ok(Self::Day),
+            Some("week") => Ok(Self::Week),
+            Some(other) => Err(Error::invalid(format_args!(
+                "Invalid period {other:?}; use \"hour\", \"day\" or \"week\""
+            ))),
+        }
+    }
+
+    /// Returns the length in seconds.
+    pub(super) const fn seconds(self) -> i64 {
+        match self {
+            Self::Hour => 3600,
+            Self::Day => 24 * 3600,
+            Self::Week => 7 * 24 * 3600,
+        }
+    }
+
+    /// Returns the seconds that one point of the graph covers.
+    const fn interval(self) -> u32 {
+        match self {
+            Self::Hour => 60,
+            Self::Day => 300,
+            Self::Week => 1800,
+        }
+    }
+
+    /// Returns the number of the interval that contains a sample.
+    fn position(self, sample: &Sample) -> i64 {
+        sample.time / i64::from(self.interval())
+    }
+}
+
+impl Sample {
+    /// Returns the usage between two readings. A counter that a restart has reset gives 0.
+    pub(super) fn between(time: i64, elapsed: Duration, before: &Reading, after: &Reading) -> Self {
+        let seconds = elapsed.max(Duration::from_millis(1)).as_secs_f32();
+        let rate = |counter: fn(&Reading) -> u64| {
+            counter(after).saturating_sub(counter(before)) as f32 / seconds
         };
 
-        let average = UsageSample {
-            time: later.average.time,
-            cpu: (cpu(self) + cpu(later)) / f64::from(count),
-            memory: mean(|sample| sample.memory),
-            received: mean(|sample| sample.received),
-            sent: mean(|sample| sample.sent),
-        };
-        *self = Self { average, count };
+        let values = [
+            after.cpu.saturating_sub(before.cpu).as_secs_f32() / seconds,
+            after.memory as f32,
+            rate(|reading| reading.received),
+            rate(|reading| reading.sent),
+            rate(|reading| reading.read),
+            rate(|reading| reading.written),
+        ];
+        Self { time, values }
     }
+
+    #[expect(clippy::cast_possible_truncation, reason = "the API has whole bytes")]
+    fn show(self) -> UsageSample {
+        let [cpu, bytes @ ..] = self.values;
+        let [memory, received, sent, read, written] = bytes.map(|value| value.round() as u64);
+        UsageSample { time: self.time, cpu: cpu.into(), memory, received, sent, read, written }
+    }
+}
+
+/// Returns the averages of the samples within a period. Later ones are left out, because the clock was set back.
+pub(super) fn averages(mut samples: Vec<Sample>, period: Period, now: i64) -> Vec<Average> {
+    samples.retain(|sample| (now - period.seconds()..=now).contains(&sample.time));
+    samples.sort_by_key(|sample| sample.time);
+
+    let average = |part: &[Sample]| {
+        let total = |index: usize| part.iter().map(|sample| sample.values[index]).sum::<f32>();
+        let values = array::from_fn(|index| total(index) / part.len() as f32);
+        Average { sample: Sample { time: part[part.len() - 1].time, values }, count: part.len() }
+    };
+    let parts = samples.chunk_by(|one, next| period.position(one) == period.position(next));
+    parts.map(average).collect()
+}
+
+/// Joins the averages of all members. Of those for one interval, the one with the most samples applies.
+pub(super) fn merge(mut all: Vec<Average>, period: Period) -> Usage {
+    all.sort_by_key(|average| (period.position(&average.sample), Reverse(average.count)));
+    all.dedup_by_key(|average| period.position(&average.sample));
+
+    let samples = all.into_iter().map(|average| average.sample.show()).collect();
+    Usage { interval: period.interval(), samples }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::ops::Range;
 
-    /// Returns the series of an instance that is busy in every third minute.
-    fn after_minutes(minutes: i64) -> Series {
-        let mut series = Series::default();
-        for time in (0..minutes * 60).step_by(60) {
-            let load = if time % 180 == 0 { 6u8 } else { 0 };
-            series.expire(time);
-            series.add(UsageSample {
-                time,
-                cpu: load.into(),
-                sent: load.into(),
-                memory: 7,
-                received: u64::MAX,
-            });
+    const NOW: i64 = 8 * 24 * 3600 - 1;
+
+    /// Returns the samples of an instance that is busy in every fifth minute.
+    fn minutes(range: Range<i64>) -> Vec<Sample> {
+        let load = |minute: i64| if minute % 5 == 0 { 10.0 } else { 0.0 };
+        range.map(|minute| Sample { time: 60 * minute, values: [load(minute); VALUES] }).collect()
+    }
+
+    #[test]
+    fn counters_become_rates_unless_they_were_reset() {
+        let minute = Duration::from_secs(60);
+        let before = Reading { cpu: minute, received: 600, sent: 600, ..Reading::default() };
+        let after = Reading {
+            cpu: 3 * minute,
+            memory: 5,
+            received: 1800,
+            sent: 60,
+            read: 60,
+            written: 180,
+        };
+
+        let expected = UsageSample {
+            time: 7,
+            cpu: 2.0,
+            memory: 5,
+            received: 20,
+            sent: 0,
+            read: 1,
+            written: 3,
+        };
+        assert_eq!(Sample::between(7, minute, &before, &after).show(), expected);
+    }
+
+    #[test]
+    fn a_period_has_neither_earlier_nor_future_samples() {
+        for (period, points) in [(Period::Hour, 60), (Period::Day, 288), (Period::Week, 336)] {
+            let usage = merge(averages(minutes(0..9 * 24 * 60), period, NOW), period);
+            assert_eq!(usage.samples.len(), points);
+            assert_eq!(usage.samples[points - 1].time, NOW - 59);
         }
-        series
     }
 
     #[test]
-    fn a_long_series_is_averaged() {
-        assert_eq!(after_minutes(120).usage().interval, 60);
+    fn the_most_complete_average_of_each_interval_applies() {
+        let parts = [minutes(8..15), minutes(0..8), minutes(0..2)];
+        let all = parts.into_iter().flat_map(|part| averages(part, Period::Day, 3600)).collect();
 
-        let usage = after_minutes(180).usage();
-        assert_eq!((usage.interval, usage.samples.len()), (180, 60));
-        for sample in usage.samples {
-            assert_eq!((sample.cpu, sample.sent, sample.memory), (2.0, 2, 7));
-        }
-    }
-
-    #[test]
-    fn a_day_takes_six_kibibytes() {
-        let series = after_minutes(3 * 24 * 60);
-        assert_eq!(series.usage().samples[0].time, 2 * DAY - 60);
-        assert!(series.periods.capacity() * size_of::<Period>() <= 6 * 1024);
-    }
-
-    #[test]
-    fn samples_of_the_future_and_of_yesterday_expire() {
-        let mut series = after_minutes(10);
-        series.expire(90);
-        assert_eq!(series.usage().samples.len(), 2);
-
-        series.expire(DAY + 90);
-        assert!(series.is_empty());
+        let samples = merge(all, Period::Day).samples;
+        let points = Vec::from_iter(samples.iter().map(|sample| (sample.time, sample.written)));
+        assert_eq!(points, [(240, 2), (420, 3), (840, 2)]);
     }
 }

@@ -14,6 +14,7 @@ mod sql;
 mod streams;
 #[cfg(debug_assertions)]
 mod testing;
+mod usage;
 
 use crate::http::routing::{Router, Scope, get, post, put};
 use lxd_member::access::Action;
@@ -24,6 +25,7 @@ pub(super) fn routes() -> Router {
     let recovery = get(recover::get).post(recover::post);
     let floating = post(floating::examine).put(floating::follow);
     let stream = post(streams::connect).delete(streams::close);
+    let usage = post(usage::answer).put(usage::store);
     let routes = Router::new(Scope::Server)
         .route(paths::INTERNAL_ENCRYPTION, get(encryption::get).needs(Action::Coordinate))
         .route(paths::INTERNAL_EVENTS, get(events::get).needs(Action::Coordinate))
@@ -42,6 +44,7 @@ pub(super) fn routes() -> Router {
             get(sql::get).post(sql::post).recorded("sql-executed").needs(Action::Control),
         )
         .route(paths::INTERNAL_STREAM, stream.needs(Action::Coordinate))
+        .route(paths::INTERNAL_USAGE, usage.needs(Action::Coordinate))
         .merge(cluster::routes());
     #[cfg(debug_assertions)]
     let routes = routes.merge(testing::routes());

@@ -252,6 +252,11 @@ components:
       in: query
       description: The path of the file, or the name of the template.
       schema: {type: string}
+    period:
+      name: period
+      in: query
+      description: The time up to now. Its samples cover 1, 5 and 30 minutes.
+      schema: {type: string, enum: [hour, day, week], default: day}
     project:
       name: project
       in: query

@@ -74,12 +74,8 @@ function Summary({ member }: { member: Member }): JSX.Element {
           <Capacity member={member} />
         </Card>
       </div>
-      {member.status !== "Offline" && (
-        <>
-          <Graphs url={path`/1.0/cluster/members/${name}/usage`} />
-          <FailurePlan member={member} />
-        </>
-      )}
+      <Graphs url={path`/1.0/cluster/members/${name}/usage`} />
+      {member.status !== "Offline" && <FailurePlan member={member} />}
     </>
   );
 }

@@ -50,7 +50,7 @@ export function Summary({ instance }: { instance: ListedInstance }): JSX.Element
       {isApplication(instance) && can(instance, "can_access_console") && (
         <Logs instance={instance} />
       )}
-      {instance.status !== "Error" && <Graphs url={instanceUrl(instance, "/usage")} />}
+      <Graphs url={instanceUrl(instance, "/usage")} />
       <Card
         title="Protection"
         actions={

@@ -3,12 +3,22 @@ import { useEffect, useRef, useState } from "preact/hooks";
 import type { Usage } from "../../api/types";
 import { bytes } from "../../lib/format";
 import { useStore } from "../../lib/store";
+import { url } from "../../lib/url";
 import { useQuery } from "../../state/query";
+import { useParam } from "../../state/route";
 import { appearance } from "../../state/theme";
 import { Failure } from "../../ui/failure";
+import { Select } from "../../ui/fields";
 import { Card } from "../../ui/layout";
 import { Empty, Loaded, Notice } from "../../ui/status";
 import type { Quantity } from "./plot";
+
+const OTHER_PERIODS = [
+  { value: "hour", label: "Last hour" },
+  { value: "week", label: "Last 7 days" },
+];
+
+const RATE = { format: (rate: number) => `${bytes(rate)}/s`, least: 1024, isBinary: true };
 
 const QUANTITIES: Quantity[] = [
   {
@@ -18,22 +28,22 @@ const QUANTITIES: Quantity[] = [
     least: 0.1,
   },
   { title: "Memory", fields: ["memory"], format: bytes, least: 1024 ** 2, isBinary: true },
-  {
-    title: "Network",
-    fields: ["received", "sent"],
-    format: (rate) => `${bytes(rate)}/s`,
-    least: 1024,
-    isBinary: true,
-  },
+  { title: "Network", fields: ["received", "sent"], ...RATE },
+  { title: "Disk I/O", fields: ["read", "written"], ...RATE },
 ];
 
-export function Graphs({ url }: { url: string }): JSX.Element {
+export function Graphs({ url: address }: { url: string }): JSX.Element {
+  const period = useParam("period");
+  const choice = (
+    <Select label="Period" blank="Last 24 hours" options={OTHER_PERIODS} {...period} />
+  );
+
   return (
-    <Card title="Last 24 hours">
-      <Loaded result={useQuery<Usage>(url)}>
+    <Card title="Usage" actions={choice}>
+      <Loaded result={useQuery<Usage>(url(address, { period: period.value }))}>
         {(usage) =>
           usage.samples.length === 0 ? (
-            <Empty icon="health" title="No measurements yet">
+            <Empty icon="health" title="No measurements in this period">
               Graphs appear after a few minutes of running.
             </Empty>
           ) : (

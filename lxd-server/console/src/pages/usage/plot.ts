@@ -2,10 +2,11 @@
 
 import uPlot from "uplot";
 import type { Usage, UsageSample } from "../../api/types";
-import { NONE, sentence } from "../../lib/format";
+import { date, NONE, sentence } from "../../lib/format";
 
 const HEIGHT = 170;
 const SPAN_MIN_SECONDS = 1800;
+const DAY_SECONDS = 24 * 3600;
 const POWERS_OF_TWO = Array.from({ length: 50 }, (_, power) => 2 ** power);
 
 export interface Quantity {
@@ -23,6 +24,7 @@ export function plot(element: HTMLElement, usage: Usage, quantity: Quantity): ()
   const latest = usage.samples.at(-1);
   const end = latest?.time ?? 0;
   const start = Math.min(usage.samples[0]?.time ?? 0, end - SPAN_MIN_SECONDS);
+  const hasDays = end - start > DAY_SECONDS;
 
   const axis: uPlot.Axis = {
     stroke: color(element, "muted"),
@@ -48,13 +50,21 @@ export function plot(element: HTMLElement, usage: Usage, quantity: Quantity): ()
       width: element.clientWidth,
       height: HEIGHT,
       cursor: { drag: { x: false } },
-      series: [{ value: (_, time) => clock(time ?? end) }, ...series],
+      series: [
+        { value: (_, time) => date(new Date(1000 * (time ?? end)).toISOString()) },
+        ...series,
+      ],
       scales: {
         x: { range: () => [start, end] },
         y: { range: (_, _min, max) => [0, Math.max(1.1 * max, least)] },
       },
       axes: [
-        { ...axis, size: 26, space: 70, values: (_, times) => times.map(clock) },
+        {
+          ...axis,
+          size: 26,
+          space: 70,
+          values: (_, times) => times.map((time) => tick(time, hasDays)),
+        },
         {
           ...axis,
           size: isBinary ? 70 : 44,
@@ -95,6 +105,10 @@ function color(element: HTMLElement, token: string): string {
   return getComputedStyle(element).outlineColor;
 }
 
-function clock(seconds: number): string {
-  return new Date(1000 * seconds).toLocaleTimeString(undefined, { timeStyle: "short" });
+/** Returns the label of a time on the axis. On an axis of several days, midnight shows the day. */
+function tick(seconds: number, hasDays: boolean): string {
+  const time = new Date(1000 * seconds);
+  return hasDays && time.getHours() === 0
+    ? time.toLocaleDateString(undefined, { month: "short", day: "numeric" })
+    : time.toLocaleTimeString(undefined, { timeStyle: "short" });
 }
