@@ -19,6 +19,13 @@ CREATE TABLE storage_volumes_imports (
     original INTEGER NOT NULL
 ) STRICT;
 
+-- The unused codes that replace a one-time code, as SHA-256 in hex.
+CREATE TABLE recovery_codes (
+    identity_id INTEGER NOT NULL REFERENCES identities (id) ON DELETE CASCADE,
+    hash TEXT NOT NULL,
+    PRIMARY KEY (identity_id, hash)
+) STRICT, WITHOUT ROWID;
+
 -- The report of the latest self-test that a member has run, as JSON.
 CREATE TABLE selftest_report (
     id INTEGER PRIMARY KEY CHECK (id = 1),

@@ -71,6 +71,9 @@ pub struct IdentityInfo {
     pub effective_permissions: Vec<Permission>,
     /// Whether the rights come from groups instead of the trust list or the unix socket.
     pub fine_grained: bool,
+    /// The number of unused recovery codes, if the identity has one-time codes. LXD does not have this field.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub recovery_codes: Option<i64>,
 }
 
 /// The parts of an identity that can change.

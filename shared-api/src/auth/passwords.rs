@@ -84,6 +84,24 @@ pub struct TotpPut {
     pub password: String,
     /// 160 random bits in base32, or empty to switch the codes off.
     pub secret: String,
-    /// A code of the new secret, or of the present one to switch the codes off.
+    /// A code of the new secret, or to switch the codes off, one of the present secret or a recovery code.
     pub code: String,
+}
+
+/// A request to replace the caller's recovery codes.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct RecoveryCodesPost {
+    pub password: String,
+    /// A one-time code or a recovery code.
+    pub code: String,
+}
+
+/// New recovery codes, which the server cannot show again.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[cfg_attr(test, derive(ts_rs::TS))]
+pub struct RecoveryCodes {
+    /// Each replaces a one-time code once.
+    pub codes: Vec<String>,
 }

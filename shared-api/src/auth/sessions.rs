@@ -43,7 +43,7 @@ pub struct SessionsPost {
     /// The password for the name, or the new one for the invitation.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub password: String,
-    /// A one-time code, if the identity uses them.
+    /// A one-time code or a recovery code, if the identity uses them.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub code: String,
 }

@@ -21,6 +21,7 @@ pub const OIDC_SESSIONS: &str = "/1.0/auth/oidc-sessions";
 pub const OIDC_SESSION: &str = "/1.0/auth/oidc-sessions/{id}";
 pub const PASSWORD: &str = "/1.0/auth/password";
 pub const PERMISSIONS: &str = "/1.0/auth/permissions";
+pub const RECOVERY_CODES: &str = "/1.0/auth/recovery-codes";
 pub const SESSIONS: &str = "/1.0/auth/sessions";
 pub const CURRENT_SESSION: &str = "/1.0/auth/sessions/current";
 pub const TOTP: &str = "/1.0/auth/totp";

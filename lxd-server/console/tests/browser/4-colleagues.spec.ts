@@ -22,7 +22,7 @@ const PASSWORD = "correct horse battery";
 const NEW_PASSWORD = "another long password";
 
 test.afterAll(() => {
-  sh(`for name in ann bob cat dan eve fay; do lxc auth identity delete "bearer/$name" || true; done
+  sh(`for name in ann bob cat dan eve fay gus; do lxc auth identity delete "bearer/$name" || true; done
     for name in admins viewers lab-operators; do lxc auth group delete "$name" || true; done
     for name in drafted revived; do lxc profile delete "$name" || true; done
     lxc profile delete by-bob --project lab && lxc project delete lab || true`);
@@ -130,6 +130,34 @@ test("a login needs the code until a reset, which ends the session", async ({ pa
   await dan.close();
 });
 
+test("recovery codes are shown once, and each replaces the app once", async ({ page, browser }) => {
+  const gus = await join(page, browser, { Name: "gus" });
+  await link(gus, "gus").click();
+  await switchCodes(gus, "on", totp(await setUpCodes(gus), 0), PASSWORD);
+  const card = gus.getByRole("region", { name: "Recovery codes" });
+  await expect(card).toContainText("10 left");
+  await inspect(gus, "recovery-codes");
+  const [first = "", second = ""] = await saveRecoveryCodes(card);
+
+  await button(gus, "Log out").click();
+  await expect(heading(gus)).toHaveText("Log in");
+  await logIn(gus, { Name: "gus", Password: PASSWORD });
+  await logIn(gus, { Code: first });
+  await expect(card).toContainText("9 left");
+
+  await button(card, "Create new codes").click();
+  await fill(card, { Code: first, Password: PASSWORD });
+  await button(card, "Replace all codes").click();
+  await expect(card.getByRole("alert")).toContainText("Wrong code");
+  await fill(card, { Code: second });
+  await button(card, "Replace all codes").click();
+  const [renewed = ""] = await saveRecoveryCodes(card);
+
+  await switchCodes(gus, "off", renewed, PASSWORD);
+  await expect(card).toBeHidden();
+  await gus.close();
+});
+
 test("an expired session keeps its draft, unless somebody else logs in", async ({
   page,
   browser,
@@ -222,6 +250,15 @@ async function setUpCodes(page: Page): Promise<string> {
   await button(page, "Set up codes").click();
   await expect(page.getByRole("img", { name: "QR code" })).toBeVisible();
   return page.getByRole("figure", { name: "Secret" }).locator("pre").innerText();
+}
+
+/** Returns the new recovery codes, and confirms that they are saved. */
+async function saveRecoveryCodes(card: Locator): Promise<string[]> {
+  const shown = card.getByRole("figure").locator("pre");
+  const text = await shown.innerText();
+  await button(card, "I have saved them").click();
+  await expect(shown).toBeHidden();
+  return text.split("\n");
 }
 
 async function switchCodes(

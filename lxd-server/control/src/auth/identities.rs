@@ -9,6 +9,7 @@ use lxd_member::context::Context;
 use lxd_member::db::Tx;
 use lxd_member::db::tables::auth_tokens::{self, Grantee, Kind, Token};
 use lxd_member::db::tables::passwords::{self, Password};
+use lxd_member::db::tables::recovery_codes;
 use lxd_member::db::tables::{deleted_accounts, identities as table};
 use lxd_member::error::{Error, Result};
 use lxd_member::history::{self, Detailed};
@@ -65,6 +66,10 @@ pub async fn current(ctx: &Context, who: &Caller) -> Result<IdentityInfo> {
         Some(&Grantee::Identity(id)) => ctx.db.read_local(|tx| passwords::get(tx, id)).await?,
         _ => None,
     };
+    let recovery_codes = match password.as_ref().filter(|password| password.totp.is_some()) {
+        Some(one) => Some(ctx.db.read_local(|tx| recovery_codes::count(tx, one.identity)).await?),
+        None => None,
+    };
 
     let identity = own.as_ref().map(|own| own.show(who)).unwrap_or_else(|| {
         let requestor = who.requestor();
@@ -84,6 +89,7 @@ pub async fn current(ctx: &Context, who: &Caller) -> Result<IdentityInfo> {
         effective_permissions: principal.rights.grants().iter().map(Grant::permission).collect(),
         effective_groups: principal.groups,
         fine_grained: own.is_some_and(|own| own.identity.is_some()),
+        recovery_codes,
     })
 }
 

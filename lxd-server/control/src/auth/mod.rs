@@ -14,6 +14,7 @@ mod passwords;
 pub mod permissions;
 pub mod principals;
 pub mod provider_groups;
+mod recovery;
 mod roles;
 pub mod secrets;
 pub mod session_list;

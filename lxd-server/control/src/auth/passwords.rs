@@ -1,5 +1,6 @@
 //! Logins with a password and a one-time code. They need a quorum, because a member without one could miss a reset.
 
+use super::recovery;
 use super::sessions::{self, Visitor};
 use super::totp::Secret;
 use crate::cluster::trust::hasher;
@@ -8,6 +9,7 @@ use jiff::Timestamp;
 use lxd_member::context::Context;
 use lxd_member::db::Tx;
 use lxd_member::db::tables::passwords::{self as table, Codes, Password};
+use lxd_member::db::tables::recovery_codes;
 use lxd_member::error::{Error, Kind, Result};
 use shared_api::auth::{Session, SessionsPost};
 
@@ -48,7 +50,7 @@ impl Unlocked {
             .ok_or_else(|| Error::conflict("The password has just been changed or reset"))
     }
 
-    /// Checks and uses up a one-time code, if the identity needs one.
+    /// Checks and uses up a one-time code or a recovery code, if the identity needs one.
     ///
     /// The database counts wrong codes, so that their limit holds for all addresses and members together.
     pub(super) async fn use_code(&self, ctx: &Context, code: &str) -> Result<()> {
@@ -59,6 +61,7 @@ impl Unlocked {
 
         let now = clock::now();
         let step = secret.step_of(code, now);
+        let hash = recovery::hash(code);
         let write = ctx.db.write_idempotent(|tx| {
             let present = self.reread(tx)?;
             check_delay(present.codes, now)?;
@@ -70,13 +73,17 @@ impl Unlocked {
                     ));
                 }
                 Some(used_step) => Codes { used_step, ..Codes::default() },
+                None if recovery_codes::take(tx, present.identity, &hash)? => {
+                    Codes { used_step: present.codes.used_step, ..Codes::default() }
+                }
                 None => Codes { wrong: present.codes.wrong + 1, wrong_at: now, ..present.codes },
             };
-            table::store(tx, &Password { codes, ..present })
+            table::store(tx, &Password { codes, ..present })?;
+            Ok(codes.wrong == 0)
         });
-        write.await?;
 
-        step.map(drop).ok_or_else(|| Error::forbidden("Wrong code"))
+        let is_correct = write.await?;
+        is_correct.then_some(()).ok_or_else(|| Error::forbidden("Wrong code"))
     }
 }
 

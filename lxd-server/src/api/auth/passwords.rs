@@ -1,8 +1,11 @@
-//! `/1.0/auth/invitations`, `/1.0/auth/password`, `/1.0/auth/totp` and the reset of an identity.
+//! `/1.0/auth/invitations`, `/1.0/auth/password`, `/1.0/auth/totp`, `/1.0/auth/recovery-codes` and the reset of an identity.
 
 use axum::extract::State;
 use axum::http::HeaderMap;
-use shared_api::auth::{Invitation, InvitationCheckPost, InvitationsPost, PasswordPut, TotpPut};
+use shared_api::auth::{
+    Invitation, InvitationCheckPost, InvitationsPost, PasswordPut, RecoveryCodes,
+    RecoveryCodesPost, TotpPut,
+};
 use shared_api::paths;
 
 use super::identities::Named;
@@ -22,6 +25,7 @@ pub(super) fn routes() -> Router {
         .route(paths::INVITATION_CHECK, post(check).needs(Action::Discover))
         .route(paths::IDENTITY_RESET, post(reset).needs(Action::View))
         .route(paths::PASSWORD, put(change_password).needs(Action::View))
+        .route(paths::RECOVERY_CODES, post(renew_recovery_codes).needs(Action::View))
         .route(paths::TOTP, put(change_totp).needs(Action::View))
 }
 
@@ -65,7 +69,17 @@ async fn change_totp(
     State(ctx): State<Context>,
     headers: HeaderMap,
     Body(request): Body<TotpPut>,
-) -> Result<Empty> {
+) -> Result<Secret<RecoveryCodes>> {
     let visitor = visitor(who.address(), &headers);
-    account::change_totp(&ctx, &who, &visitor, &request).await.map(|()| Empty)
+    account::change_totp(&ctx, &who, &visitor, &request).await.map(Secret)
+}
+
+async fn renew_recovery_codes(
+    who: Caller,
+    State(ctx): State<Context>,
+    headers: HeaderMap,
+    Body(request): Body<RecoveryCodesPost>,
+) -> Result<Secret<RecoveryCodes>> {
+    let visitor = visitor(who.address(), &headers);
+    account::renew_recovery_codes(&ctx, &who, &visitor, &request).await.map(Secret)
 }

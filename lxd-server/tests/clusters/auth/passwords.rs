@@ -7,7 +7,9 @@ use base::clock;
 use base::limits::WRONG_CODES_FREE;
 use lxd_control::auth::totp::Secret;
 use lxd_member::db::backup;
-use shared_api::paths::{self, CURRENT_SESSION, OIDC_SESSIONS, TOTP, identity_reset};
+use shared_api::paths::{
+    self, CURRENT_SESSION, OIDC_SESSIONS, RECOVERY_CODES, TOTP, identity_reset,
+};
 use std::time::{Duration, Instant};
 
 const SECRET: &str = "GEZDGNBVGY3TQOJQGEZDGNBVGY3TQOJQ";
@@ -34,6 +36,11 @@ fn set_totp(client: &Client, secret: &str, code: &str) -> Outcome<Value> {
 
 fn set_password(client: &Client, old: &str, new: &str) -> Outcome<Value> {
     client.put(paths::PASSWORD, json!({"password": old, "new_password": new}))
+}
+
+/// Returns the recovery codes in a response.
+fn recovery(response: &Value) -> Vec<String> {
+    response["codes"].as_array().unwrap().iter().map(text).collect()
 }
 
 #[test]
@@ -166,15 +173,59 @@ fn a_code_works_once_in_the_cluster_and_survives_a_new_password() -> Outcome {
 }
 
 #[test]
+fn a_recovery_code_works_once_and_only_with_the_password_of_its_identity() -> Outcome {
+    let [one, two] = cluster()?;
+    let own = ann(&one)?;
+    let codes = recovery(&set_totp(&own, SECRET, &code(0))?);
+    let bob = accept(&one, &invite(&one, "bob", "viewer", "")?)?;
+    let foreign = recovery(&set_totp(&bob, SECRET, &code(0))?);
+    set_password(&own, PASSWORD, NEW_PASSWORD)?;
+
+    assert_eq!(failure(one.post(SESSIONS, login(PASSWORD, &codes[0]))), WRONG);
+    assert_eq!(failure(one.post(SESSIONS, login(NEW_PASSWORD, &foreign[0]))), "403 Wrong code");
+
+    let typed = codes[0].to_uppercase().replace('-', " ");
+    let session = open(&two, login(NEW_PASSWORD, &typed))?;
+    assert_eq!(failure(one.post(SESSIONS, login(NEW_PASSWORD, &codes[0]))), "403 Wrong code");
+    assert_eq!(session.get(CURRENT_IDENTITY)?["recovery_codes"], 9);
+    Ok(())
+}
+
+#[test]
+fn recovery_codes_end_with_new_ones_with_the_one_time_codes_and_with_a_reset() -> Outcome {
+    let [one] = cluster()?;
+    let own = ann(&one)?;
+    let renew = |code: &str| own.post(RECOVERY_CODES, json!({"password": PASSWORD, "code": code}));
+    let stored = || sql(&one, "SELECT 1 FROM recovery_codes");
+    rejected(renew(""), "switch them on first");
+
+    let former = recovery(&set_totp(&own, SECRET, &code(0))?);
+    rejected(renew(""), "Enter the code");
+    rejected(own.post(RECOVERY_CODES, json!({"code": former[0]})), "Wrong password");
+    let new = recovery(&renew(&former[0])?);
+    assert_eq!(failure(one.post(SESSIONS, login(PASSWORD, &former[1]))), "403 Wrong code");
+    assert_eq!(stored(), 10);
+
+    set_totp(&own, "", &new[0])?;
+    assert_eq!(stored(), 0);
+
+    set_totp(&own, SECRET, &code(0))?;
+    one.post(&identity_reset("bearer", "ann"), json!({}))?;
+    assert_eq!(stored(), 0);
+    Ok(())
+}
+
+#[test]
 fn wrong_codes_delay_the_identity_at_all_members() -> Outcome {
     let [one, two] = cluster()?;
-    set_totp(&ann(&one)?, SECRET, &code(0))?;
+    let codes = recovery(&set_totp(&ann(&one)?, SECRET, &code(0))?);
 
     // The unix socket has no address that could be delayed.
     for _ in 0..=WRONG_CODES_FREE {
         assert_eq!(failure(one.post(SESSIONS, login(PASSWORD, &code(10)))), "403 Wrong code");
     }
     assert!(failure(open(&two, login(PASSWORD, &code(1)))).starts_with("429 Too many wrong codes"));
+    rejected(one.post(SESSIONS, login(PASSWORD, &codes[0])), "Too many wrong codes");
 
     sql(&one, "UPDATE passwords SET wrong_at = wrong_at - 60000000");
     open(&two, login(PASSWORD, &code(1)))?;
@@ -188,12 +239,12 @@ fn the_database_and_the_history_contain_no_secrets() -> Outcome {
     let invitation = invite(&one.with_header("idempotency-key", "invite"), "ann", "viewer", "")?;
     let unused = invite(&one, "bob", "viewer", "")?;
     let own = accept(&one, &invitation)?;
-    set_totp(&own.with_header("idempotency-key", "totp"), SECRET, &code(0))?;
+    let enabled = set_totp(&own.with_header("idempotency-key", "totp"), SECRET, &code(0))?;
     set_password(&own.with_header("idempotency-key", "password"), PASSWORD, NEW_PASSWORD)?;
     rejected(one.remote(None).post(SESSIONS, json!({"name": PASSWORD})), "Wrong name");
 
     let rows = "SELECT * FROM auth_tokens; SELECT * FROM requests; SELECT * FROM requests_steps;
-        SELECT hash, hex(totp) FROM passwords";
+        SELECT * FROM recovery_codes; SELECT hash, hex(totp) FROM passwords";
     let rows = one.block_on(one.ctx().db.execute(rows)).unwrap();
     let stored = format!("{rows:?} {:?}", entries(&one, ""));
     assert!(stored.contains("$argon2id$") && stored.contains("identity-totp-enabled"));
@@ -201,6 +252,9 @@ fn the_database_and_the_history_contain_no_secrets() -> Outcome {
     let secret_in_hex = "3132333435363738393031323334353637383930";
     for secret in [&invitation, &unused, PASSWORD, NEW_PASSWORD, SECRET, secret_in_hex] {
         assert!(!stored.contains(secret), "{secret}");
+    }
+    for code in recovery(&enabled) {
+        assert!(!stored.contains(&code) && !stored.contains(&code.replace('-', "")), "{code}");
     }
     Ok(())
 }
@@ -215,5 +269,6 @@ fn a_restore_of_the_database_revives_neither_passwords_nor_invitations() -> Outc
     assert_eq!(failure(open(&one, login(PASSWORD, &code(1)))), WRONG);
     rejected(accept(&one, &invitation).map(drop), "already used");
     assert_eq!(one.get(&identity("bearer", "ann"))?["login"], "invited");
+    assert_eq!(sql(&one, "SELECT 1 FROM recovery_codes"), 0);
     Ok(())
 }

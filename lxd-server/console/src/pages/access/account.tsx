@@ -1,19 +1,20 @@
-// The page on which the caller changes the password and the one-time codes.
+// The page on which the caller changes the password, the one-time codes and the recovery codes.
 
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
-import { type ApiRequest, call } from "../../api/client";
 import { checked } from "../../api/routes";
+import type { RecoveryCodes } from "../../api/types";
 import { date } from "../../lib/format";
 import { useStore } from "../../lib/store";
-import { caller, identify, session } from "../../state/session";
+import { caller, session } from "../../state/session";
 import { Button } from "../../ui/button";
 import { Code } from "../../ui/code";
 import { Card, Facts, Page } from "../../ui/layout";
 import { RequestForm } from "../../ui/request-form";
 import { Badge } from "../../ui/status";
-import { notify } from "../../ui/toasts";
+import { change } from "./credentials";
 import { QrCode } from "./qr-code";
+import { RecoveryCard } from "./recovery-codes";
 import { AccountName, CodeField, NewPasswordFields, PasswordField } from "./secrets";
 
 const BASE32 = "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
@@ -24,6 +25,7 @@ export function AccountPage(): JSX.Element {
   const { login, name, authentication_method: method } = identity;
   // A new key empties the form.
   const [changes, setChanges] = useState(0);
+  const [recovery, setRecovery] = useState<string[]>([]);
 
   return (
     <Page title="Account">
@@ -40,7 +42,10 @@ export function AccountPage(): JSX.Element {
       {login && login !== "invited" && !isReadOnly && (
         <div class="grid halves credentials">
           <PasswordCard key={changes} onChanged={() => setChanges(changes + 1)} />
-          <CodesCard key={login} isOn={login === "totp"} />
+          <div class="stack">
+            {login === "totp" && <RecoveryCard value={recovery} onChange={setRecovery} />}
+            <CodesCard key={login} isOn={login === "totp"} onSwitched={setRecovery} />
+          </div>
         </div>
       )}
     </Page>
@@ -67,16 +72,23 @@ function PasswordCard({ onChanged }: { onChanged: () => void }): JSX.Element {
   );
 }
 
-function CodesCard({ isOn }: { isOn: boolean }): JSX.Element {
+interface CodesCardProps {
+  isOn: boolean;
+  /** Receives the new recovery codes. */
+  onSwitched: (codes: string[]) => void;
+}
+
+function CodesCard({ isOn, onSwitched }: CodesCardProps): JSX.Element {
   /** The secret that is being set up. */
   const [secret, setSecret] = useState("");
   const [password, setPassword] = useState("");
   const [code, setCode] = useState("");
   const wanted = isOn ? "off" : "on";
   const send = (): Promise<void> =>
-    change(
+    change<RecoveryCodes>(
       checked({ method: "PUT", url: "/1.0/auth/totp", body: { password, secret, code } }),
       `One-time codes switched ${wanted}`,
+      ({ codes }) => onSwitched(codes),
     );
 
   return (
@@ -86,13 +98,17 @@ function CodesCard({ isOn }: { isOn: boolean }): JSX.Element {
     >
       <p>
         {isOn
-          ? "Each login needs a code from your authenticator app. If you lose the app, ask an administrator to reset your password."
+          ? "Each login needs a code from your authenticator app. If you lose the app, log in with a recovery code, and switch the codes off with another."
           : "With a code from an authenticator app at each login, a stolen password is not enough."}
       </p>
       {secret && <Enrolment secret={secret} />}
       {isOn || secret ? (
         <RequestForm verb={`Switch ${wanted}`} look={isOn ? undefined : "primary"} send={send}>
-          <CodeField value={code} onChange={setCode} />
+          <CodeField
+            {...(!isOn && { hint: "The six digits that the app shows." })}
+            value={code}
+            onChange={setCode}
+          />
           <PasswordField value={password} onChange={setPassword} />
         </RequestForm>
       ) : (
@@ -116,12 +132,6 @@ function Enrolment({ secret }: { secret: string }): JSX.Element {
       <Code label="Secret" text={secret} />
     </>
   );
-}
-
-async function change(request: ApiRequest, done: string): Promise<void> {
-  await call(request);
-  notify("good", `${done}. Your other sessions have ended.`);
-  await identify();
 }
 
 /** Returns 160 random bits in base32. */

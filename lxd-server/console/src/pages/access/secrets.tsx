@@ -45,11 +45,11 @@ export function NewPasswordFields({ value, onChange }: Binding<string>): JSX.Ele
   );
 }
 
-export function CodeField(props: Binding<string>): JSX.Element {
+export function CodeField(props: Binding<string> & { hint?: string }): JSX.Element {
   return (
     <TextField
       label="Code"
-      hint="The six digits that your authenticator app shows."
+      hint="The six digits that your authenticator app shows, or one of your recovery codes."
       required
       autocomplete="one-time-code"
       about={/\bcodes?\b/}

@@ -55,8 +55,8 @@ const OMISSIONS: &[Omission] = &[
     },
     Omission {
         uses: &[Restore, Comparison, Rebuild],
-        tables: "auth_tokens client_tokens client_tokens_projects identities joins passwords tokens
-            tokens_config tokens_used",
+        tables: "auth_tokens client_tokens client_tokens_projects identities joins passwords recovery_codes
+            tokens tokens_config tokens_used",
         text: "Tokens, sessions, passwords and pending identities, because they may have been used or revoked",
     },
     Omission {

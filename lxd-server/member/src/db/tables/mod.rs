@@ -51,6 +51,7 @@ pub mod profiles;
 pub mod project_sizes;
 pub mod projects;
 pub mod provider_groups;
+pub mod recovery_codes;
 pub mod references;
 pub mod removals;
 pub mod replicas;

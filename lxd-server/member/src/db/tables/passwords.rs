@@ -1,5 +1,6 @@
 //! The passwords and one-time codes of invited identities (`passwords`).
 
+use super::recovery_codes;
 use crate::db::Tx;
 use crate::error::{ErrorContext, Result};
 use jiff::Timestamp;
@@ -65,8 +66,12 @@ pub fn find(tx: &mut Tx<'_>, name: &str) -> Result<Option<Password>> {
     Ok(tx.fetch_optional(query.bind(name)).context("read the password")?.as_ref().map(password))
 }
 
-/// Stores a new row, or replaces that of its identity.
+/// Stores a new row, or replaces that of its identity. Recovery codes end with the one-time codes.
 pub fn store(tx: &mut Tx<'_>, new: &Password) -> Result<()> {
+    if new.totp.is_none() {
+        recovery_codes::replace(tx, new.identity, &[])?;
+    }
+
     let insert = format!(
         "INSERT INTO passwords ({COLUMNS}) VALUES (?1, ?2, ?3, ?4, ?5, ?6)
         ON CONFLICT (identity_id) DO UPDATE SET hash = ?2, totp = ?3, used_step = ?4, wrong_codes = ?5, wrong_at = ?6"
@@ -83,6 +88,7 @@ pub fn store(tx: &mut Tx<'_>, new: &Password) -> Result<()> {
 
 /// Removes all passwords and one-time codes, so that each identity needs a new invitation.
 pub fn unset_all(tx: &mut Tx<'_>) -> Result<()> {
+    recovery_codes::delete_all(tx)?;
     tx.execute("UPDATE passwords SET hash = NULL, totp = NULL")
         .context("remove the passwords")
         .map(drop)
