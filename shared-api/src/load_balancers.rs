@@ -10,6 +10,7 @@ use crate::null;
 /// A load balancer: every member distributes connections to an address over instances.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct NetworkLoadBalancer {
     pub description: String,
     #[serde(deserialize_with = "config::lenient")]
@@ -26,6 +27,7 @@ pub struct NetworkLoadBalancer {
 /// A target of connections.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct NetworkLoadBalancerBackend {
     pub name: String,
     pub description: String,
@@ -37,6 +39,7 @@ pub struct NetworkLoadBalancerBackend {
 /// Ports whose connections are distributed over some backends.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct NetworkLoadBalancerPort {
     pub description: String,
     /// `tcp` or `udp`.
@@ -85,6 +88,7 @@ impl From<NetworkLoadBalancer> for NetworkLoadBalancerPut {
 /// The results of the health checks of one member.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct NetworkLoadBalancerState {
     /// The checked backends by name.
     pub backend_health: BTreeMap<String, NetworkLoadBalancerStateBackendHealth>,
@@ -93,6 +97,7 @@ pub struct NetworkLoadBalancerState {
 /// The health of a backend.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct NetworkLoadBalancerStateBackendHealth {
     pub address: String,
     pub ports: Vec<NetworkLoadBalancerStateBackendHealthPort>,
@@ -101,6 +106,7 @@ pub struct NetworkLoadBalancerStateBackendHealth {
 /// The health of a port of a backend.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct NetworkLoadBalancerStateBackendHealthPort {
     pub protocol: String,
     pub port: u16,

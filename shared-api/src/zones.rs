@@ -8,6 +8,7 @@ use crate::null;
 /// A DNS zone with the names of instances, networks and custom records.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct NetworkZone {
     pub description: String,
     #[serde(deserialize_with = "config::lenient")]
@@ -50,6 +51,7 @@ impl From<NetworkZone> for NetworkZonePut {
 /// A name in a zone with custom entries.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct NetworkZoneRecord {
     pub description: String,
     #[serde(deserialize_with = "null::as_default")]
@@ -63,12 +65,13 @@ pub struct NetworkZoneRecord {
 /// An entry of a record, in the syntax of zone files.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct NetworkZoneRecordEntry {
     /// Such as `A` or `TXT`.
     #[serde(rename = "type")]
     pub kind: String,
     /// Time to live in seconds, or 0 for the default.
-    #[serde(skip_serializing_if = "is_zero")]
+    #[serde(default, skip_serializing_if = "is_zero")]
     pub ttl: u32,
     pub value: String,
 }

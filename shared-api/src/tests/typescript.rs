@@ -38,6 +38,7 @@ fn visit_responses(types: &mut Declarations) {
     types.visit::<crate::auth::IdentityBearerToken>();
     types.visit::<crate::auth::Invitation>();
     types.visit::<crate::auth::LoginLink>();
+    types.visit::<crate::auth::RecoveryCodes>();
     types.visit::<crate::auth::Session>();
     types.visit::<crate::cluster::Cluster>();
     types.visit::<crate::cluster::ClusterGroup>();
@@ -56,6 +57,11 @@ fn visit_responses(types: &mut Declarations) {
     types.visit::<crate::instances::InstanceFull>();
     types.visit::<crate::networks::Network>();
     types.visit::<crate::networks::NetworkLease>();
+    types.visit::<crate::networks::NetworkPeer>();
+    types.visit::<crate::load_balancers::NetworkLoadBalancer>();
+    types.visit::<crate::load_balancers::NetworkLoadBalancerState>();
+    types.visit::<crate::zones::NetworkZone>();
+    types.visit::<crate::zones::NetworkZoneRecord>();
     types.visit::<crate::backups::Target>();
     types.visit::<crate::backups::Backup>();
     types.visit::<crate::backups::File>();

@@ -260,6 +260,10 @@ from: string, to: string,
  */
 loss: number,
 /**
+ * The lower value of `loss` if the former host stopped when it went silent. It is only set after a long silence.
+ */
+loss_if_off?: number | null,
+/**
  * Whether `loss` only covers the disks of a machine. Its other data is that of the last round.
  */
 disks_only?: boolean,
@@ -439,7 +443,11 @@ effective_groups: Array<string>, effective_permissions: Array<Permission>,
 /**
  * Whether the rights come from groups instead of the trust list or the unix socket.
  */
-fine_grained: boolean, authentication_method: string,
+fine_grained: boolean,
+/**
+ * The number of unused recovery codes, if the identity has one-time codes. LXD does not have this field.
+ */
+recovery_codes?: number | null, authentication_method: string,
 /**
  * Such as `Client certificate (pending)` or `OIDC client`.
  */
@@ -856,6 +864,112 @@ type: string,
 location: string, };
 
 /**
+ * A load balancer: every member distributes connections to an address over instances.
+ */
+export type NetworkLoadBalancer = { description: string, config: { [key in string]: string }, backends: Array<NetworkLoadBalancerBackend>, ports: Array<NetworkLoadBalancerPort>, listen_address: string,
+/**
+ * The name of the member that has its floating address, or empty.
+ */
+location: string, };
+
+/**
+ * A target of connections.
+ */
+export type NetworkLoadBalancerBackend = { name: string, description: string,
+/**
+ * One port, or as many as there are listen ports. Empty for the same ports.
+ */
+target_port: string, target_address: string, };
+
+/**
+ * Ports whose connections are distributed over some backends.
+ */
+export type NetworkLoadBalancerPort = { description: string,
+/**
+ * `tcp` or `udp`.
+ */
+protocol: string,
+/**
+ * Ports and ranges, such as `80,90-99`.
+ */
+listen_port: string,
+/**
+ * Names of the backends.
+ */
+target_backend: Array<string>, };
+
+/**
+ * The results of the health checks of one member.
+ */
+export type NetworkLoadBalancerState = {
+/**
+ * The checked backends by name.
+ */
+backend_health: { [key in string]: NetworkLoadBalancerStateBackendHealth }, };
+
+/**
+ * The health of a backend.
+ */
+export type NetworkLoadBalancerStateBackendHealth = { address: string, ports: Array<NetworkLoadBalancerStateBackendHealthPort>, };
+
+/**
+ * The health of a port of a backend.
+ */
+export type NetworkLoadBalancerStateBackendHealthPort = { protocol: string, port: number,
+/**
+ * `online` or `offline`.
+ */
+status: string, };
+
+/**
+ * One side of a peering, which routes traffic directly between two OVN networks.
+ */
+export type NetworkPeer = { description: string, config: { [key in string]: string }, name: string, target_project: string, target_network: string,
+/**
+ * [`Self::PENDING`] or [`Self::CREATED`].
+ */
+status: string,
+/**
+ * URLs of the ACLs that name it in a selector.
+ */
+used_by: Array<string>, };
+
+/**
+ * A DNS zone with the names of instances, networks and custom records.
+ */
+export type NetworkZone = { description: string, config: { [key in string]: string }, name: string,
+/**
+ * URLs of the networks that use it.
+ */
+used_by: Array<string>,
+/**
+ * Only set in lists of all projects.
+ */
+project?: string, };
+
+/**
+ * A name in a zone with custom entries.
+ */
+export type NetworkZoneRecord = { description: string, entries: Array<NetworkZoneRecordEntry>, config: { [key in string]: string },
+/**
+ * The name relative to the zone, or `@` for the zone.
+ */
+name: string, };
+
+/**
+ * An entry of a record, in the syntax of zone files.
+ */
+export type NetworkZoneRecordEntry = {
+/**
+ * Such as `A` or `TXT`.
+ */
+type: string,
+/**
+ * Time to live in seconds, or 0 for the default.
+ */
+ttl?: number, value: string, };
+
+/**
  * The state of an operation.
  */
 export type Operation = { id: string, class: Class, description: string, created_at: string, updated_at: string,
@@ -915,6 +1029,10 @@ starts: boolean,
  * The age of the replica in seconds.
  */
 loss: number,
+/**
+ * The lower value of `loss` if the host of an offline member stopped when it went silent. It does not grow.
+ */
+loss_if_off?: number | null,
 /**
  * The reason why the instance stays down, or empty. With a target, its start there has failed.
  */
@@ -1099,6 +1217,15 @@ losses: Array<string>, };
  * Whether an instance would survive the loss of its member now.
  */
 export type Readiness = "ready" | "not-checked" | "not-ready";
+
+/**
+ * New recovery codes, which the server cannot show again.
+ */
+export type RecoveryCodes = {
+/**
+ * Each replaces a one-time code once.
+ */
+codes: Array<string>, };
 
 /**
  * A step that solves a problem, or finds its cause.
@@ -1336,7 +1463,7 @@ samples: Array<UsageSample>, };
  */
 export type UsageSample = {
 /**
- * The end of the period, in seconds since 1970.
+ * The last measurement of the period, in seconds since 1970.
  */
 time: number,
 /**
@@ -1354,7 +1481,15 @@ received: number,
 /**
  * Outgoing traffic in bytes per second.
  */
-sent: number, };
+sent: number,
+/**
+ * Data read from disks in bytes per second.
+ */
+read: number,
+/**
+ * Data written to disks in bytes per second.
+ */
+written: number, };
 
 /**
  * A storage volume.

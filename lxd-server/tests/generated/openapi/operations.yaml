@@ -133,6 +133,9 @@
     summary: List the possible permissions
     description: With `recursion=1`, each permission lists the groups that have it.
     returns: ["Sync<Vec<auth::Permission>>", "Sync<Vec<auth::PermissionInfo>>"]
+/1.0/auth/recovery-codes:
+  post:
+    summary: Replace the recovery codes of the caller
 /1.0/auth/sessions:
   post:
     summary: Open a session
@@ -146,6 +149,7 @@
 /1.0/auth/totp:
   put:
     summary: Switch the one-time codes of the caller on or off
+    description: Switching them on returns new recovery codes, once all members support them.
 
 /1.0/backup-targets:
   get:
@@ -308,8 +312,7 @@
   get:
     summary: Get the usage of a member
     description: >-
-      Returns the samples of the last day, with `time` in Unix seconds, `cpu` in cores, `memory` in bytes, and
-      `received` and `sent` in bytes per second.
+      Returns the samples of a period, as far as the responding members have them.
 /1.0/cluster/rebalance:
   get:
     summary: Plan the moves that balance the cluster
@@ -582,8 +585,7 @@
   get:
     summary: Get the usage of an instance
     description: >-
-      Returns the samples of the last day, with `time` in Unix seconds, `cpu` in cores, `memory` in bytes, and
-      `received` and `sent` in bytes per second.
+      Returns the samples of a period, as far as the responding members have them.
 
 /1.0/metadata/configuration:
   get:
