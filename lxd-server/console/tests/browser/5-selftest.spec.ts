@@ -18,5 +18,11 @@ test("the self-test runs on a member, and leaves nothing behind", async ({ page 
   await expect(page.getByText("All checks have passed.")).toBeVisible(SLOW);
   await expect(page.getByRole("row", { name: /replica node3 .* Passed/ })).not.toHaveCount(0);
   expect(sh("lxc project list --format csv")).not.toContain("selftest-");
+
+  await test.step("the report survives a reload, and every member has it", async () => {
+    await page.reload();
+    await expect(page.getByText("All checks have passed.")).toBeVisible();
+    expect(JSON.parse(sh("lxc query /1.0/cluster/selftest")).result).toBe("passed");
+  });
   await inspect(page, "selftest");
 });

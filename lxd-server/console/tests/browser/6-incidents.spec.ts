@@ -33,6 +33,20 @@ test("a dead host is one card, whose buttons recover its instances", async ({ pa
     await inspect(page, "incident");
   });
 
+  await test.step("the stated loss ends when the host has stopped", async () => {
+    const plan = (): { loss: number; loss_if_off: number } =>
+      JSON.parse(sh("lxc query '/1.0/protection/failover?instance=lost-rest'"))[0];
+    const first = plan();
+    await expect.poll(() => plan().loss).toBeGreaterThan(first.loss + 1);
+
+    const dialog = await begin(row(page, "lost-rest"), "Fail over");
+    await expect(dialog).toContainText(
+      new RegExp(`Loses at most ${first.loss_if_off} seconds? of data if the host stopped`),
+    );
+    await inspect(page, "loss");
+    await button(dialog, "Cancel").click();
+  });
+
   await test.step("one instance fails over", async () => {
     const dialog = await begin(row(page, "lost-one (branch)"), "Fail over");
     await expect(dialog).toContainText(/Restarts on node[13]/);

@@ -2,6 +2,7 @@
 
 import { execFileSync } from "node:child_process";
 import { expect, test } from "@playwright/test";
+import type { Protection, Replica } from "../../src/api/types";
 import { begin, button, heading, inspect, link, row, SLOW, submit } from "../support";
 
 function demo(...words: string[]): string {
@@ -23,6 +24,14 @@ test("a dead member fails over by force and is removed, and an online one is rem
   page,
 }) => {
   const members = (): string => sh("lxc cluster list -f csv -c n");
+  const holders = (): string[] =>
+    JSON.parse(sh("lxc query /1.0/protection"))
+      .find(({ name }: Protection) => name === "held")
+      .replicas.flatMap(({ member, taken_at }: Replica) => (taken_at ? [member] : []));
+  // A replica prefers another failure domain.
+  sh(`lxc cluster failure-domain set node1 far
+      lxc init demo:busybox held --target node3 -c replicas.count=1 -c replicas.interval=10s`);
+  await expect.poll(holders, SLOW).toEqual(["node1"]);
   sh(`lxc launch demo:busybox saved --target node1 -c replicas.count=1 -c replicas.interval=10s
       lxc init demo:busybox doomed --target node1
       lxc init demo:busybox tenant --target node2`);
@@ -51,11 +60,26 @@ test("a dead member fails over by force and is removed, and an online one is rem
     await submit(dialog);
     await expect(heading(page)).toHaveText("Cluster");
     expect(members()).toBe("node2\nnode3");
-    expect(sh("lxc list -f csv -c n")).toBe("saved\ntenant");
+    expect(sh("lxc list -f csv -c n")).toBe("held\nsaved\ntenant");
+  });
+
+  await test.step("the lost replica is placed again, and a third member is offered", async () => {
+    await expect.poll(holders, SLOW).toEqual(["node2"]);
+    sh("lxc protect resume");
+    await link(page, "Overview").click();
+    const problem = page.getByRole("listitem").filter({ hasText: "held cannot fail over" });
+    await expect(problem.getByRole("button")).toHaveText(["Add a member", "Remove replicas"]);
+    await inspect(page, "too-few-members");
+
+    const dialog = await begin(problem, "Add a member", { Name: "node4" });
+    await submit(dialog);
+    await button(dialog, "Close").click();
+    expect(sh("lxc cluster list-tokens -f csv")).toContain("node4");
+    await link(page, "Cluster").click();
   });
 
   await test.step("the online member", async () => {
-    sh("lxc delete -f saved");
+    sh("lxc delete -f saved held");
     await link(page, "node2").click();
     const dialog = await begin(page, "Remove member");
     await expect(dialog).toContainText("node2 still has 1 instance");

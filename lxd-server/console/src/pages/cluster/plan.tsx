@@ -51,12 +51,25 @@ export function PlanTable({ steps, outcome }: PlanProps): JSX.Element {
 }
 
 function details(planned: PlannedFailover): string {
-  const { target, loss, disks_only, reason, problem, lacks = [] } = planned;
-  const none = disks_only
-    ? "Its disks lose no data, but it may lose its latest snapshots, TPM state and UEFI variables"
-    : "Loses no data";
-  const data = loss > 0 ? `Loses at most ${count(loss, "second")} of data` : none;
-  return [target && data, reason, problem, ...lacks.map((volume) => `Loses the volume ${volume}`)]
+  const { target, reason, problem, lacks = [] } = planned;
+  return [
+    target && lossOf(planned),
+    reason,
+    problem,
+    ...lacks.map((volume) => `Loses the volume ${volume}`),
+  ]
     .filter(Boolean)
     .join(". ");
+}
+
+function lossOf({ loss, loss_if_off, disks_only }: PlannedFailover): string {
+  if (loss_if_off) {
+    return `Loses at most ${count(loss_if_off, "second")} of data if the host stopped when it went silent. If it kept running, its later writes are missing too`;
+  }
+  if (loss > 0) {
+    return `Loses at most ${count(loss, "second")} of data`;
+  }
+  return disks_only
+    ? "Its disks lose no data, but it may lose its latest snapshots, TPM state and UEFI variables"
+    : "Loses no data";
 }

@@ -1,4 +1,4 @@
-// The self-test, which a member runs, and its latest report in this browser.
+// The self-test, which a member runs, and its latest report.
 
 import type { JSX } from "preact";
 import type { Action } from "../../actions/action";
@@ -8,13 +8,14 @@ import { type Body, checked } from "../../api/routes";
 import type { Remedy } from "../../api/types";
 import { lxc } from "../../lib/command";
 import { date, sentence } from "../../lib/format";
-import { Store, useStore } from "../../lib/store";
 import { useImages } from "../../state/lists";
+import { useQuery } from "../../state/query";
 import { canAdminister } from "../../state/rights";
+import { caller } from "../../state/session";
 import { Checkbox, type FieldProps, Select, TextField } from "../../ui/fields";
 import { Card, Page } from "../../ui/layout";
 import { NetworkPicker, TargetPicker } from "../../ui/pickers";
-import { Badge, Empty, Notice, type Tone } from "../../ui/status";
+import { Badge, Empty, Loaded, Notice, type Tone } from "../../ui/status";
 import { Table } from "../../ui/table";
 import { CLUSTER_TABS } from "../tabs";
 
@@ -44,6 +45,7 @@ interface Options {
   address: string;
 }
 
+const SELFTEST = "/1.0/cluster/selftest";
 const VERDICTS = {
   passed: { tone: "good", text: "All checks have passed." },
   failed: { tone: "bad", text: "Some checks have failed." },
@@ -58,10 +60,7 @@ const TONES = {
   "not-applicable": "neutral",
 } satisfies Record<string, Tone>;
 
-const latest = new Store<TestReport | undefined>(undefined);
-
 export function SelftestPage(): JSX.Element {
-  const report = useStore(latest);
   return (
     <Page
       title="Self-test"
@@ -70,16 +69,30 @@ export function SelftestPage(): JSX.Element {
       actions={canAdminister() && <ActionButton look="primary" action={selftest} />}
     >
       <Card>
-        {report ? (
-          <Results report={report} />
+        {caller().isAdmin ? (
+          <Latest />
         ) : (
-          <Empty icon="health" title="No results yet">
-            Administrators run the test before a cluster goes into production, and after changes of
-            its members or its network.
-          </Empty>
+          <Empty icon="person" title="Only administrators run the test and see its results" />
         )}
       </Card>
     </Page>
+  );
+}
+
+function Latest(): JSX.Element {
+  return (
+    <Loaded result={useQuery<TestReport | null>(SELFTEST, { every: 10 })}>
+      {(report) =>
+        report ? (
+          <Results report={report} />
+        ) : (
+          <Empty icon="health" title="No results yet">
+            Run the test before a cluster goes into production, and after changes of its members or
+            its network.
+          </Empty>
+        )
+      }
+    </Loaded>
   );
 }
 
@@ -111,12 +124,10 @@ const selftest: Action<Options> = {
   },
 };
 
-async function run(body: Body<"POST", "/1.0/cluster/selftest">, show: Report): Promise<void> {
-  latest.set(undefined);
-  const request = checked({ method: "POST", url: "/1.0/cluster/selftest", body });
+async function run(body: Body<"POST", typeof SELFTEST>, show: Report): Promise<void> {
+  const request = checked({ method: "POST", url: SELFTEST, body });
   const { report } = (await perform(request, show)) as { report: TestReport };
 
-  latest.set(report);
   if (report.result !== "passed") {
     throw new Error(`${VERDICTS[report.result].text} The page Self-test has the details.`);
   }
