@@ -22,6 +22,12 @@ export function sh(script: string): string {
   return demo("exec", "node3", "sh", "-ec", script);
 }
 
+/** Waits for the response that a client in the demo's LAN receives. */
+export async function expectResponse(address: string, response: string): Promise<void> {
+  const script = `curl -s --noproxy '*' --max-time 2 http://${address} || echo unreachable`;
+  await expect.poll(() => demo("outside", "sh", "-c", script)).toBe(response);
+}
+
 /** Tests begin as an administrator, and fail on exceptions and on requests to other sites. */
 export const test = base.extend({
   page: async ({ page }, use) => {
@@ -61,6 +67,10 @@ export function button(scope: Page | Locator, name: string): Locator {
 
 export function link(page: Page, name: string): Locator {
   return page.getByRole("link", { name, exact: true });
+}
+
+export function card(page: Page, name: string): Locator {
+  return page.getByRole("region", { name, exact: true });
 }
 
 export function row(page: Page, name: string): Locator {
@@ -184,7 +194,11 @@ export const LISTS = [
   "volumes",
   "networks",
   "ports",
+  "load-balancers",
   "firewall",
+  "zones",
+  "peerings",
+  "placement-groups",
   "selftest",
   "images",
   "profiles",

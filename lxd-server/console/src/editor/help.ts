@@ -35,11 +35,14 @@ export function useKeyHelp(table: KeyTable | undefined): KeyHelp[] {
     .map(([name, key]) => describe(name, key));
 }
 
-/** Returns the help for a key, which may belong to a family such as `user.*`. */
+/** Returns the help for a key, which may belong to a family such as `user.*` or `peers.*.address`. */
 export function findHelp(all: KeyHelp[], key: string): KeyHelp | undefined {
   return (
     all.find(({ name }) => name === key) ??
-    all.find(({ name }) => name.endsWith("*") && key.startsWith(name.slice(0, -1)))
+    all.find(({ name }) => {
+      const [start = "", end] = name.split("*");
+      return end !== undefined && key.startsWith(start) && key.endsWith(end);
+    })
   );
 }
 

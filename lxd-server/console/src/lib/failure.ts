@@ -39,7 +39,7 @@ const ADVICE: [RegExp, string][] = [
   [/no space left|not enough (free )?(disk )?space/i, "Free some space, or enlarge the pool."],
   [/(forward|load balancer|address) .*already exists/i, "Choose another address."],
   [/already exists/i, "Choose another name."],
-  [/(currently|still) in use|is used by/i, "Remove it from the objects that use it first."],
+  [/(currently|still|that is) in use|is used by/i, "Remove it from the objects that use it first."],
   [/not empty|only empty/i, "Delete its contents first."],
   [
     /connection (refused|reset)|timed out|unreachable|no route to|dns error|failed to lookup/i,

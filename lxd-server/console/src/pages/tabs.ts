@@ -24,11 +24,15 @@ export const ACCESS_TABS: Destination[] = [
 export const NETWORK_TABS: Destination[] = [
   { label: "Networks", href: "/ui/networks" },
   { label: "Published ports", href: "/ui/ports" },
+  { label: "Load balancers", href: "/ui/load-balancers" },
   { label: "Firewall", href: "/ui/firewall" },
+  { label: "DNS zones", href: "/ui/zones" },
+  { label: "Peerings", href: "/ui/peerings" },
 ];
 
 export const CLUSTER_TABS: Destination[] = [
   { label: "Members", href: "/ui/cluster" },
+  { label: "Placement groups", href: "/ui/placement-groups" },
   { label: "Self-test", href: "/ui/selftest" },
 ];
 

@@ -54,8 +54,11 @@ const CHAPTERS: Record<string, string> = {
   identities: "/documentation/access.html",
   images: "/documentation/images.html",
   instances: "/documentation/containers.html",
+  "load-balancers": "/documentation/publishing.html#balance-the-load",
   networks: "/documentation/networks.html",
   notifications: "/documentation/notifications.html",
+  peerings: "/documentation/ovn.html#connect-two-networks",
+  "placement-groups": "/documentation/placement.html#keep-instances-apart",
   policies: "/documentation/protection.html#how-policies-work",
   pools: "/documentation/storage.html",
   ports: "/documentation/publishing.html",
@@ -67,6 +70,7 @@ const CHAPTERS: Record<string, string> = {
   settings: "/documentation/configuration.html#server",
   targets: "/documentation/backups.html#use-a-backup-server",
   volumes: "/documentation/storage.html#work-with-custom-volumes",
+  zones: "/documentation/publishing.html#publish-names-in-your-dns",
 };
 
 /** Returns the address at which the manual explains a page. */

@@ -10,8 +10,11 @@ import { MemberPage } from "../pages/cluster/member";
 import { SelftestPage } from "../pages/cluster/selftest";
 import { InstancePage } from "../pages/instances/instance";
 import { InstancesPage } from "../pages/instances/list";
+import { balancers } from "../pages/network/balancers/page";
 import { FirewallPage } from "../pages/network/firewall";
+import { peerings } from "../pages/network/peerings/page";
 import { PortsPage } from "../pages/network/ports";
+import { zones } from "../pages/network/zones/page";
 import { OverviewPage } from "../pages/overview/overview";
 import { BackupsPage } from "../pages/protection/backups";
 import { BackupPage } from "../pages/protection/browser";
@@ -20,6 +23,7 @@ import { ProtectionPage } from "../pages/protection/status";
 import { images } from "../pages/resources/images";
 import { networks } from "../pages/resources/networks";
 import { Resource } from "../pages/resources/pages";
+import { placementGroups } from "../pages/resources/placement/page";
 import { profiles, projects } from "../pages/resources/projects";
 import { pools, volumes } from "../pages/resources/storage";
 import { NotificationsPage } from "../pages/settings/notifications";
@@ -65,6 +69,14 @@ export function pageFor({ segments, project }: Address): JSX.Element {
       return <Resource kind={volumes} />;
     case networks.section:
       return <Resource kind={networks} />;
+    case balancers.section:
+      return <Resource kind={balancers} />;
+    case zones.section:
+      return <Resource kind={zones} />;
+    case peerings.section:
+      return <Resource kind={peerings} />;
+    case placementGroups.section:
+      return <Resource kind={placementGroups} />;
     case images.section:
       return <Resource kind={images} />;
     case profiles.section:

@@ -6,6 +6,7 @@ import type {
   Image,
   Member,
   Network,
+  PlacementGroup,
   Policy,
   Pool,
   Profile,
@@ -79,6 +80,10 @@ export function useNetworks(project: string): Result<Network[]> {
   return mapResult(useList<Network>("/1.0/networks", /^network-/, project), (all) =>
     all.filter((network) => network.managed),
   );
+}
+
+export function usePlacementGroups(project: string): Result<PlacementGroup[]> {
+  return useList("/1.0/placement-groups", /^(placement-group|instance|profile)-/, project);
 }
 
 export function useGroups(): Result<AuthGroup[]> {

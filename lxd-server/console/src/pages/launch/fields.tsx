@@ -40,6 +40,7 @@ export function ProjectField({ values, bind }: Form<Settings>): JSX.Element | nu
   const change = (project: string): void => {
     bind("project").onChange(project);
     bind("network").onChange("");
+    bind("group").onChange("");
     bind("profiles").onChange(undefined);
   };
 

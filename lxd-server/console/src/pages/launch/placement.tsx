@@ -1,9 +1,16 @@
-// The member, the pool and the network of a new instance.
+// The member, the placement group, the pool and the network of a new instance.
 
 import type { JSX } from "preact";
 import type { Form } from "../../actions/action";
 import { bytes } from "../../lib/format";
-import { isClustered, useHosts, usePools, useProfiles } from "../../state/lists";
+import {
+  isClustered,
+  names,
+  useHosts,
+  usePlacementGroups,
+  usePools,
+  useProfiles,
+} from "../../state/lists";
 import { Select } from "../../ui/fields";
 import { NetworkPicker } from "../../ui/pickers";
 import { type Room, useRooms } from "./room";
@@ -36,8 +43,23 @@ export function MemberField({ values, bind }: Form<Settings>): JSX.Element | nul
         value: server_name,
         label: labelOf(server_name),
       }))}
-      about={/^(?!.*(image|memory)).*\bmembers?\b/is}
+      about={/^(?!.*(image|memory|placement group)).*\bmembers?\b/is}
       {...bind("target")}
+    />
+  ) : null;
+}
+
+export function GroupField({ values, bind }: Form<Settings>): JSX.Element | null {
+  const groups = names(usePlacementGroups(values.project));
+  const inherited = values.inherited.config["placement.group"];
+
+  return groups.length > 0 ? (
+    <Select
+      label="Placement group"
+      blank={inherited ? `Default (${inherited})` : "None"}
+      options={groups}
+      about={/placement group/i}
+      {...bind("group")}
     />
   ) : null;
 }

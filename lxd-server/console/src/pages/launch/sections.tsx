@@ -6,7 +6,7 @@ import { Checkbox } from "../../ui/fields";
 import { ProfilesPicker } from "../../ui/pickers";
 import { Section } from "../../ui/section";
 import { DiskField, LimitFields } from "./fields";
-import { MemberField, NetworkField, PoolField } from "./placement";
+import { GroupField, MemberField, NetworkField, PoolField } from "./placement";
 import { ProtectionField } from "./protection";
 import type { Settings } from "./settings";
 
@@ -22,6 +22,7 @@ export function ResourceRows({ isVm, ...form }: Form<Settings> & { isVm: boolean
       </div>
       <div class="grid">
         <MemberField {...form} />
+        <GroupField {...form} />
         <ProtectionField {...form} />
       </div>
     </>

@@ -18,6 +18,7 @@ export interface Settings {
   pool: string;
   network: string;
   policy: string;
+  group: string;
   /** The chosen profiles, if the user has changed them. */
   profiles?: string[];
   inherited: Inherited;
@@ -45,6 +46,7 @@ export function initialSettings(project: string): Settings {
     pool: "",
     network: "",
     policy: "",
+    group: "",
     inherited: { config: {}, devices: {} },
   };
 }
@@ -66,8 +68,13 @@ export function poolOf({ pool, inherited }: Settings): string {
   return pool || (rootDisk(inherited.devices)?.options.pool ?? "");
 }
 
-export function configOf({ cpu, memory, policy }: Settings): Config {
-  return filled({ "limits.cpu": cpu, "limits.memory": memory, "protect.policy": policy });
+export function configOf({ cpu, memory, policy, group }: Settings): Config {
+  return filled({
+    "limits.cpu": cpu,
+    "limits.memory": memory,
+    "protect.policy": policy,
+    "placement.group": group,
+  });
 }
 
 /** Returns the devices that differ from those of the profiles. Each replaces its namesake completely. */

@@ -3,12 +3,15 @@
 import { hasStatus, read } from "../../api/client";
 import type { Instance, Network, Project } from "../../api/types";
 import type { Config } from "../../editor/document";
-import { parseAddress, path, url } from "../../lib/url";
+import { parseAddress, url } from "../../lib/url";
 import { instanceKey, type ListedInstance } from "../../state/instances";
 import { useProjects } from "../../state/lists";
 import { type Result, useQuery } from "../../state/query";
 import { type Device, devicesOf } from "../instances/resources/change";
+import { type Child, useChildren } from "./children";
 import { useProjectNetworks } from "./shared-lists";
+
+const FORWARDS = { segment: "forwards", on: /^network-forward-/, suits: isRouted };
 
 export interface ForwardPort {
   protocol: string;
@@ -18,9 +21,7 @@ export interface ForwardPort {
   target_port: string;
 }
 
-export interface Forward {
-  /** The name of the network, which the server does not send. */
-  network: string;
+export interface Forward extends Child {
   listen_address: string;
   /** The member that has the address. */
   location: string;
@@ -58,11 +59,7 @@ export interface Attachment {
 export function useNetworking(project: string, allProjects = false): Result<Networking> {
   const networks = useProjectNetworks(project);
   const projects = useProjects().data ?? [];
-  const routed = networks.data?.filter(isRouted).map(({ name }) => name);
-  const forwards = useQuery(
-    routed !== undefined && url("forwards", { project, networks: routed.join() }),
-    { on: /^network-forward-/, every: 10, load: () => readForwards(project, routed ?? []) },
-  );
+  const forwards = useChildren<Forward>(project, FORWARDS);
   const allocations = useQuery(
     url("/1.0/network-allocations", allProjects ? { "all-projects": true } : { project }),
     {
@@ -120,15 +117,6 @@ export function addressesOf(
     .filter(({ scope }) => scope === "global")
     .map(({ address }) => address);
   return assigned.length > 0 ? assigned : reported;
-}
-
-async function readForwards(project: string, networks: string[]): Promise<Result<Forward[]>> {
-  const ofNetwork = async (network: string): Promise<Forward[]> => {
-    const address = url(path`/1.0/networks/${network}/forwards`, { project, recursion: 1 });
-    const { data } = await read<Forward[]>(address);
-    return data.map((forward) => ({ ...forward, network }));
-  };
-  return { data: (await Promise.all(networks.map(ofNetwork))).flat() };
 }
 
 async function readAllocations(address: string): Promise<Result<Networking["allocations"]>> {

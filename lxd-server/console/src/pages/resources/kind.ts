@@ -10,6 +10,11 @@ import type { Column } from "../../ui/table";
 /** The fields that most objects have. */
 export type Item = object & { description?: string; used_by?: string[] | null };
 
+export interface CardsProps<T> {
+  item: T;
+  project: string;
+}
+
 /** A kind of object, from which its list and its page with the editor are built. */
 export interface Kind<T> {
   /** The segment after `/ui/`. */
@@ -23,6 +28,10 @@ export interface Kind<T> {
   tabs?: Destination[];
   /** For objects of projects, the key without which a project uses those of `default`. */
   feature?: string;
+  /** Whether each project has its own objects, without such a key. */
+  isInEachProject?: boolean;
+  /** A notice above the list, which explains why no such object can be created. */
+  Prerequisite?: ComponentType<{ project: string }>;
 
   useList: (project: string) => Result<T[]>;
   name: (item: T) => string;
@@ -36,14 +45,14 @@ export interface Kind<T> {
   /** Further contents of the object's page. */
   Details?: ComponentType<{ item: T }>;
   /** Further cards of the object's page. */
-  Cards?: ComponentType<{ item: T; project: string }>;
+  Cards?: ComponentType<CardsProps<T>>;
 
   fields: string[];
   form: (props: DraftProps, item: T) => JSX.Element;
   hasMemberKeys?: (item: T) => boolean;
 
-  /** The entitlement on the project, or else on the server. */
-  createEntitlement: string;
+  /** The entitlement on the project, or else on the server. Without it, `Create` hides itself. */
+  createEntitlement?: string;
   Create: ComponentType<{ project: string }>;
   isPermanent?: (item: T) => boolean;
   deleteVerb?: string;

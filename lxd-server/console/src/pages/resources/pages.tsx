@@ -30,7 +30,7 @@ export function Resource<T extends Item>({ kind }: { kind: Kind<T> }): JSX.Eleme
   const [, ...id] = useRoute().segments;
   const projects = useProjects();
   const chosen = useChosenProject();
-  const project = kind.feature ? chosen : "";
+  const project = kind.feature || kind.isInEachProject ? chosen : "";
 
   return (
     <Loaded result={{ ...projects, error: !projects.data && projects.error }}>
@@ -51,7 +51,8 @@ function List<T extends Item>({ kind, project }: Scope<T>): JSX.Element {
   const mayCreate = useMayCreate(owner, kind.createEntitlement);
   const search = useParam("search");
 
-  const plural = kind.title.toLowerCase();
+  // An abbreviation such as DNS keeps its case.
+  const plural = kind.title.replace(/^[A-Z](?![A-Z])/, (letter) => letter.toLowerCase());
   const pageOf = (item: T): string =>
     url(`/ui/${kind.section}/${idOf(kind, item).map(encodeURIComponent).join("/")}`, { project });
   const columns: Column<T>[] = [
@@ -83,10 +84,11 @@ function List<T extends Item>({ kind, project }: Scope<T>): JSX.Element {
           projects that share them.
         </Notice>
       )}
+      {kind.Prerequisite && <kind.Prerequisite project={project} />}
       <Card>
         <div class="row toolbar">
           {Boolean(result.data?.length) && <Search label={`Search ${plural}`} {...search} />}
-          {kind.feature && <ProjectSelect project={project} />}
+          {project && <ProjectSelect project={project} />}
         </div>
         <Loaded result={result}>
           {(items) => (

@@ -29,11 +29,14 @@ export function useOwner(project: string, feature: string | undefined): string {
   return feature ? ownerOf(project, feature, projects) : project;
 }
 
-/** Returns whether the caller has an entitlement on a project, or without one on the server. */
-export function useMayCreate(project: string, entitlement: string): boolean {
-  const address = withRights("/1.0/projects?recursion=1", [entitlement]);
-  const { data } = useQuery<Project[]>(project !== "" && address, { on: /^project-/ });
-  return can(project ? data?.find(({ name }) => name === project) : caller().server, entitlement);
+/** Returns whether the caller has an entitlement, if one is needed, on a project or else on the server. */
+export function useMayCreate(project: string, entitlement: string | undefined): boolean {
+  const { data } = useQuery<Project[]>(
+    project && entitlement ? withRights("/1.0/projects?recursion=1", [entitlement]) : false,
+    { on: /^project-/ },
+  );
+  const holder = project ? data?.find(({ name }) => name === project) : caller().server;
+  return entitlement === undefined || can(holder, entitlement);
 }
 
 export function ProjectSelect({ project }: { project: string }): JSX.Element | null {
