@@ -1,5 +1,18 @@
 import { expect } from "@playwright/test";
-import { begin, button, fill, heading, inspect, row, sh, submit, test, visit } from "../support";
+import {
+  act,
+  begin,
+  button,
+  card,
+  fill,
+  heading,
+  inspect,
+  row,
+  sh,
+  submit,
+  test,
+  visit,
+} from "../support";
 
 const PROJECT = "stack";
 
@@ -46,4 +59,39 @@ test("an OCI image becomes a service with its health and a log that follows", as
   await button(row(page, "job"), "Show log").click();
   await expect(page.getByRole("region", { name: "Log of job" })).toContainText("giving up");
   await inspect(page, "applications");
+});
+
+test("the health check of an OCI image is set at its launch, changed and disabled", async ({
+  page,
+}) => {
+  const registry = sh("lxc remote list --format csv --columns nu | sed -n 's/^hub,//p'");
+  const keys = (): string[] | null => lxc("config show probed").match(/healthcheck\..*/g);
+
+  await visit(page, "instances");
+  const dialog = await begin(page, "Launch OCI image", {
+    Image: `${registry}/busybox`,
+    Name: "probed",
+    Project: PROJECT,
+  });
+  await dialog.getByText("Health check", { exact: true }).click();
+  await fill(dialog, { "Check command": "test -e /ready", Interval: "often", Retries: "1" });
+  await button(dialog, "Launch").click();
+  await expect(dialog.getByLabel("Interval")).toHaveAttribute("aria-invalid", "true");
+  await fill(dialog, { Interval: "1" });
+  await inspect(page, "launch-health");
+  await submit(dialog);
+  await expect(card(page, "Details")).toContainText("Unhealthy");
+
+  await visit(page, `instances/probed/resources?project=${PROJECT}`);
+  const check = card(page, "Health check");
+  await act(check, "Change", { "Check command": "test -e /bin", Retries: "" });
+  await expect(check).toContainText("ResultHealthy");
+  expect(keys()).toEqual(["healthcheck.command: test -e /bin", expect.stringMatching(/interval/)]);
+  await inspect(page, "health-check");
+
+  const disabling = await begin(check, "Change");
+  await disabling.getByLabel("Run no health check").check();
+  await submit(disabling);
+  await expect(check).toContainText("CommandNone");
+  await expect(check).not.toContainText("Result");
 });

@@ -2,12 +2,13 @@
 
 import type { JSX } from "preact";
 import type { Action, Form, Step } from "../../actions/action";
-import { lxc } from "../../lib/command";
+import { filled, lxc } from "../../lib/command";
 import { nameFrom } from "../../lib/upload";
 import { TextArea, TextField } from "../../ui/fields";
 import { instancePage } from "../../ui/links";
 import { Section } from "../../ui/section";
 import { NameField, ProjectField, useInherited } from "./fields";
+import { type HealthCheck, HealthCheckFields, healthCheckOf, healthConfig } from "./health-check";
 import { parseReference, parseVariables, remoteOf } from "./reference";
 import { ProfilesSection, ResourceRows } from "./sections";
 import {
@@ -25,6 +26,7 @@ interface Launch extends Settings {
   username: string;
   password: string;
   variables: string;
+  check: HealthCheck;
   suffix: string;
   start: boolean;
 }
@@ -40,6 +42,7 @@ export function launchApplication(project: string): Action<Launch> {
       username: "",
       password: "",
       variables: "",
+      check: healthCheckOf({}),
       suffix: randomSuffix(),
       start: true,
     },
@@ -77,6 +80,9 @@ function LaunchForm(form: Form<Launch>): JSX.Element {
         {...bind("variables")}
       />
       <ResourceRows {...form} isVm={false} />
+      <Section title="Health check">
+        <HealthCheckFields inherited={values.inherited.config} isApplication {...bind("check")} />
+      </Section>
       <Section title="Private registry">
         <div class="grid">
           <TextField label="User name" required={password !== ""} {...bind("username")} />
@@ -110,10 +116,11 @@ function steps(values: Launch): Step[] {
   const name = nameOf(values);
   const remote = remoteOf(reference);
   const variables = parseVariables(values.variables).config;
+  const config = { ...configOf(values), ...filled(healthConfig(values.check)) };
 
   // Variables often contain passwords, so the command does not show their values.
   const hidden = Object.fromEntries(Object.keys(variables).map((key) => [key, "VALUE"]));
-  const flags = flagsOf(values, { ...configOf(values), ...hidden });
+  const flags = flagsOf(values, { ...config, ...hidden });
   const command = [
     lxc("remote add", [remote, reference.server], { protocol: "oci", username }),
     lxc(start ? "launch" : "init", [`${remote}:${reference.alias}`, name], flags),
@@ -124,7 +131,7 @@ function steps(values: Launch): Step[] {
     name,
     type: "container",
     source: { type: "image", mode: "pull", protocol: "oci", ...reference, secret },
-    config: { ...configOf(values), ...variables },
+    config: { ...config, ...variables },
     devices: devicesOf(values),
     start,
   };

@@ -11,9 +11,10 @@ import { PortsCard } from "../../network/port-list";
 import { SshKeysCard } from "../ssh-keys";
 import { Disks } from "./disks";
 import { Firewall } from "./firewall";
+import { Health } from "./health";
 import { Limits } from "./limits";
 import { Nics } from "./nics";
-import type { SectionProps } from "./section";
+import { isVm, type SectionProps } from "./section";
 
 const LABELS: Record<string, string> = { "limits.cpu": "CPUs", "limits.memory": "memory" };
 
@@ -49,6 +50,7 @@ export function Resources({ instance }: { instance: ListedInstance }): JSX.Eleme
           </>
         )}
       </Loaded>
+      {!isVm(instance) && <Health {...section} />}
       <SshKeysCard instance={instance} />
     </>
   );
