@@ -3,6 +3,7 @@ import { runSteps } from "../src/actions/action";
 import { allOrNothing } from "../src/actions/undo";
 import type { Instance, Volume } from "../src/api/types";
 import { canShow, errorsAbout, type KeyType, typeOf } from "../src/editor/types";
+import { mountProblem } from "../src/pages/instances/resources/mounts";
 import { candidatesFor, obstacleOf } from "../src/pages/instances/resources/volumes";
 import { cleanList, otherPorts, overlap, portsProblem } from "../src/pages/network/lists";
 import {
@@ -134,6 +135,23 @@ test("volumes of other members come last and name their member, unless they are 
     "",
     expect.stringContaining("is on node2"),
   ]);
+});
+
+test("a folder that has a disk is rejected in each spelling of its path", () => {
+  const expanded_devices = {
+    root: { type: "disk", path: "/" },
+    data: { type: "disk", path: "/mnt/data/" },
+    block: { type: "disk" },
+  };
+  const problem = (path: string): string =>
+    mountProblem({ expanded_devices } as unknown as Instance, path);
+
+  for (const path of ["/mnt/data", " /mnt/data/ ", "//mnt/./data", "/mnt/other/../data"]) {
+    expect(problem(path), path).toContain("The disk data ");
+  }
+  expect(problem("/mnt/..")).toContain("The disk root ");
+  expect(["", "/mnt", "/mnt/data/below", "/mnt/data-2"].map(problem)).toEqual(["", "", "", ""]);
+  expect(problem("mnt")).toContain("Enter a path");
 });
 
 test("a failed step rolls back the earlier ones in reverse order", async () => {

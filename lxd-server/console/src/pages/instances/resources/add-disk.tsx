@@ -9,6 +9,7 @@ import { Checkbox, Select, TextField } from "../../../ui/fields";
 import { PoolPicker } from "../../../ui/pickers";
 import { attach, createAndAttach, type Values } from "./attach";
 import { type Change, devicesOf, freeName, numbered, withPreview } from "./change";
+import { mountProblem } from "./mounts";
 import { DiskSize } from "./resize";
 import { isVm } from "./section";
 import { candidatesFor, obstacleOf, otherMember } from "./volumes";
@@ -43,7 +44,7 @@ export function addDisk(context: Context): Action<Values> {
       size: isVm(instance) ? "10GiB" : "",
       content: isVm(instance) ? "block" : "filesystem",
       volume: "",
-      mount: freeName(numbered("/mnt/data"), (mount) => disks.some((disk) => disk.path === mount)),
+      mount: freeName(numbered("/mnt/data"), (mount) => mountProblem(instance, mount) !== ""),
       boots: false,
     },
     form: (form) => <DiskFields {...context} {...form} />,
@@ -68,7 +69,7 @@ function DiskFields(props: Context & Form<Values>): JSX.Element {
           label="Mount at"
           required
           hint="The folder in the instance that shows the files."
-          error={/^\s*(\/\S.*)?$/.test(values.mount) ? "" : "Enter a path such as /mnt/data."}
+          error={mountProblem(instance, values.mount)}
           about={/path|mount/i}
           {...bind("mount")}
         />
