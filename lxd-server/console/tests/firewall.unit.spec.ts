@@ -108,7 +108,7 @@ test("the command that changes a rule matches only that rule, and stops after a 
     { name: "web", project: "default" },
     {
       removed: { direction: "ingress", rule: { action: "allow", state: "enabled" } },
-      added: { direction: "ingress", rule: { action: "drop" } },
+      added: [{ direction: "ingress", rule: { action: "drop" } }],
     },
   );
   expect(command.split("\n")).toEqual([

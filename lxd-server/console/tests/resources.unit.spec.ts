@@ -1,6 +1,4 @@
 import { expect, test } from "@playwright/test";
-import { runSteps } from "../src/actions/action";
-import { allOrNothing } from "../src/actions/undo";
 import type { Instance, Volume } from "../src/api/types";
 import { canShow, errorsAbout, type KeyType, typeOf } from "../src/editor/types";
 import { mountProblem } from "../src/pages/instances/resources/mounts";
@@ -152,22 +150,4 @@ test("a folder that has a disk is rejected in each spelling of its path", () => 
   expect(problem("/mnt/..")).toContain("The disk root ");
   expect(["", "/mnt", "/mnt/data/below", "/mnt/data-2"].map(problem)).toEqual(["", "", "", ""]);
   expect(problem("mnt")).toContain("Enter a path");
-});
-
-test("a failed step rolls back the earlier ones in reverse order", async () => {
-  const undone: string[] = [];
-  const step = allOrNothing([
-    ...["a", "b"].map((command) => ({
-      command,
-      request: async () => undefined,
-      undo: async () => undone.push(command),
-    })),
-    { command: "c", request: () => Promise.reject(new Error("full")) },
-  ]);
-
-  expect(await runSteps([step], false, () => undefined)).toMatchObject({
-    done: [],
-    errors: ["full"],
-  });
-  expect(undone).toEqual(["b", "a"]);
 });

@@ -113,6 +113,22 @@ export async function submit(dialog: Locator): Promise<void> {
   expect(await dialog.getByRole("alert").allInnerTexts()).toEqual([]);
 }
 
+/** Lets the first request of an action reach the server, and closes the tab before its response. */
+export async function submitAndClose(dialog: Locator): Promise<void> {
+  const page = dialog.page();
+  const closed = page.waitForEvent("close", SLOW);
+  await page.route("**/1.0/**", async (route) => {
+    if (route.request().method() === "GET") {
+      return route.fallback();
+    }
+    await route.fetch();
+    await page.close();
+  });
+
+  await dialog.locator("[type=submit]").click();
+  await closed;
+}
+
 export async function act(
   scope: Page | Locator,
   action: string,

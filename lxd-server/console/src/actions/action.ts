@@ -141,7 +141,7 @@ export function runStep(request: Step["request"], report: Report): Promise<unkno
   return typeof request === "function" ? request(report) : performOnce(request, report);
 }
 
-export function warningsOf(result: unknown): string[] {
+function warningsOf(result: unknown): string[] {
   return (result as { warnings?: string[] } | null)?.warnings ?? [];
 }
 

@@ -38,7 +38,7 @@ const ADVICE: [RegExp, string][] = [
   [/no (quorum|majority|leader)|is offline/i, "Check the members on the page Cluster."],
   [/no space left|not enough (free )?(disk )?space/i, "Free some space, or enlarge the pool."],
   [/(forward|load balancer|address) .*already exists/i, "Choose another address."],
-  [/already exists/i, "Choose another name."],
+  [/already (exists|created)/i, "Choose another name."],
   [/(currently|still|that is) in use|is used by/i, "Remove it from the objects that use it first."],
   [/not empty|only empty/i, "Delete its contents first."],
   [
@@ -57,7 +57,7 @@ export function explain(message: string, fallback: string = RETRY): Explanation 
   const [chain = "", ...lines] = message.trim().split("\n");
   const sentence = shorten(chain);
 
-  // The console appends its remarks, such as a failed rollback, so the last line always stays.
+  // The console appends its remarks, such as the advice of a step, so the last line always stays.
   const remarks = (lines.length > REMARKS_MAX ? lines.slice(-1) : lines).map(shorten);
   const hasAdvice = /[.;] [A-Za-z]/.test(sentence.replace(/"[^"]*"/g, ""));
   const known = ADVICE.find(([cause]) => cause.test(chain))?.[1];

@@ -1,8 +1,9 @@
-import { expect, type Locator, type Page } from "@playwright/test";
+import { expect } from "@playwright/test";
 import {
   act,
   begin,
   button,
+  card,
   fill,
   inspect,
   loaded,
@@ -14,10 +15,6 @@ import {
   visit,
   watchFailures,
 } from "../support";
-
-function card(page: Page, name: string): Locator {
-  return page.getByRole("region", { name, exact: true });
-}
 
 test.afterEach(() => {
   sh(`
@@ -79,7 +76,8 @@ test("an inherited root disk grows, and volumes are added, grown and detached", 
   const failing = await begin(page, "Add disk", { Size: "1", "Mount at": "/bin/busybox/below" });
   await button(failing, "Add").click();
   await expect(failing.getByRole("alert")).toBeVisible();
-  expect(sh("lxc storage volume list local")).not.toContain("gear-data");
+  await expect(failing).toContainText("The empty volume gear-data exists");
+  expect(sh("lxc config device list gear")).toBe("root");
   await fill(failing, { "Mount at": " /srv " });
   await submit(failing);
   expect(sh("lxc exec gear -- cat /proc/mounts")).toContain(" /srv ");
@@ -97,6 +95,12 @@ test("an inherited root disk grows, and volumes are added, grown and detached", 
   await fill(dialog, { Volume: "gear-near (pool local)" });
   await submit(dialog);
   expect(sh("lxc exec gear -- cat /proc/mounts")).toContain(" /mnt/data ");
+
+  const second = await begin(page, "Add disk", { "Mount at": "/mnt/data/" });
+  await expect(second.getByLabel("Mount at")).toHaveAccessibleDescription(/gear-near is already/);
+  await button(second, "Add").click();
+  await button(second, "Cancel").click();
+  expect(sh("lxc storage volume list local")).not.toContain("gear-data-2");
 
   await act(row(page, "gear-data"), "Detach");
   expect(sh("lxc exec gear -- cat /proc/mounts")).not.toContain(" /srv ");

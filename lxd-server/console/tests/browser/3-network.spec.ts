@@ -1,9 +1,10 @@
-import { expect, type Locator, type Page } from "@playwright/test";
+import { expect } from "@playwright/test";
 import {
   act,
   begin,
   button,
-  demo,
+  card,
+  expectResponse,
   fill,
   inspect,
   link,
@@ -17,21 +18,11 @@ import {
 
 const FLOATING = "10.0.0.61";
 
-function card(page: Page, name: string): Locator {
-  return page.getByRole("region", { name, exact: true });
-}
-
 /** Launches a container that answers with its name on the ports 80 and 81. */
 function launchServer(name: string, options = ""): void {
   sh(`
     lxc launch demo:busybox ${name} --network shopnet --target node3 ${options}
     lxc exec ${name} -- sh -c 'echo ${name} >/tmp/index.html; httpd -h /tmp; httpd -h /tmp -p 81'`);
-}
-
-/** Waits for the response that a client in the demo's LAN receives. */
-async function expectResponse(address: string, response: string): Promise<void> {
-  const script = `curl -s --noproxy '*' --max-time 2 http://${address} || echo unreachable`;
-  await expect.poll(() => demo("outside", "sh", "-c", script)).toBe(response);
 }
 
 function createNetwork(): void {
@@ -239,6 +230,14 @@ test("the rules of an instance leave its neighbours alone", async ({ page }) => 
 
   const dialog = await begin(page, "Add rule", { Action: "Reject", Ports: "80" });
   await dialog.getByLabel("Match all ports except these").check();
+
+  // The steps before a rejected rule change no traffic, and another attempt continues after them.
+  await fill(dialog, { "From addresses": "nowhere" });
+  await button(dialog, "Add").click();
+  await expect(dialog.getByLabel("From addresses")).toHaveAttribute("aria-invalid", "true");
+  expect(sh("lxc network get shopnet security.acls")).toBe("instance-shop");
+  await expectResponse(`${FLOATING}:81`, "shop");
+  await fill(dialog, { "From addresses": "" });
   await expect(dialog).toContainText("Traffic that no rule matches is allowed.");
   await submit(dialog);
   await expectResponse(`${FLOATING}:81`, "unreachable");

@@ -1,7 +1,20 @@
 import { expect } from "@playwright/test";
 import { DEMO_SERVER, interceptCatalogs } from "../catalog";
 import { createDisk, createFile } from "../files";
-import { act, begin, button, fill, inspect, link, row, sh, submit, test, visit } from "../support";
+import {
+  act,
+  begin,
+  button,
+  fill,
+  inspect,
+  link,
+  row,
+  sh,
+  submit,
+  submitAndClose,
+  test,
+  visit,
+} from "../support";
 
 const MEMBERS = ["node1", "node2", "node3"];
 
@@ -23,7 +36,7 @@ test("a pool with a wrong source leaves nothing behind, and is corrected in its 
     await source.fill(`${folder}/wrong-${member}`);
     await button(dialog, "Create").click();
     await expect(source).toHaveAccessibleDescription(
-      new RegExp(`^(${member}: )?Source path .* doesn't exist$`),
+      new RegExp(`^((Member )?${member}: )?Source path .* doesn't exist`),
     );
     await expect(dialog.getByRole("alert")).toHaveCount(1);
     expect(sh("lxc storage list -f csv; lxc warning list -f csv")).not.toContain("sourced");
@@ -167,19 +180,23 @@ test("a new project with limits launches an instance at once", async ({ page }) 
   sh("lxc project delete limited --force");
 });
 
-test("a project whose profile cannot be completed is rolled back", async ({ page }) => {
+test("a project is complete although its tab closes after the first request", async ({ page }) => {
   await visit(page, "projects");
-  await page.route(
-    "**/1.0/profiles/default?project=undone",
-    (route) => route.fulfill({ status: 500, json: { error: "Out of order" } }),
-    { times: 1 },
-  );
-  const dialog = await begin(page, "Create project", { Name: "undone" });
-  await button(dialog, "Create").click();
-  await expect(dialog.getByRole("alert")).toHaveText(/^Out of order\s*Try again/);
-  expect(sh("lxc project list -f csv")).not.toContain("undone");
+  const dialog = await begin(page, "Create project", { Name: "whole" });
+  await dialog.getByText("Limits", { exact: true }).click();
+  await fill(dialog, { "Memory in total": "4" });
+  await submitAndClose(dialog);
 
-  await submit(dialog);
-  expect(sh("lxc profile device get default root pool --project undone")).toBe("local");
-  sh("lxc project delete undone");
+  await expect.poll(() => sh("lxc project list -f csv")).toContain("whole");
+  expect(sh("lxc profile device get default root pool --project whole")).toBe("local");
+  expect(sh("lxc profile get default limits.memory --project whole")).toBe("1GiB");
+  sh("lxc project delete whole");
+});
+
+test("a pool is complete although its tab closes after the first request", async ({ page }) => {
+  await visit(page, "pools");
+  await submitAndClose(await begin(page, "Create pool", { Name: "whole", Driver: "dir" }));
+
+  await expect.poll(() => sh("lxc storage show whole || true")).toContain("status: Created");
+  sh("lxc storage delete whole");
 });

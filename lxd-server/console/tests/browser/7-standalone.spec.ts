@@ -35,7 +35,5 @@ test("a standalone server has all pages", async ({ page }) => {
   await link(page, "Storage").click();
   await act(page, "Create pool", { Name: "single" });
   await expect(row(page, "single")).toContainText("Created");
-
-  // The form asks whether the name is free before it creates the pool.
-  expect(failures).toEqual([expect.stringMatching(/^404 .*\/storage-pools\/single$/)]);
+  expect(failures).toEqual([]);
 });

@@ -1,11 +1,10 @@
 // The settings that all new instances have, whether they come from an image, an ISO or a file.
 
 import type { Step } from "../../actions/action";
-import { allOrNothing } from "../../actions/undo";
-import { type Body, checked, endpoint } from "../../api/routes";
+import { type Body, checked } from "../../api/routes";
 import type { Config, Devices } from "../../editor/document";
-import { assignments, type Flags, filled, lxc } from "../../lib/command";
-import { subpath, url } from "../../lib/url";
+import { assignments, type Flags, filled } from "../../lib/command";
+import { url } from "../../lib/url";
 
 /** The values of the form. An empty one leaves the decision to the profiles or the server. */
 export interface Settings {
@@ -118,29 +117,18 @@ export interface NewInstance {
   start: boolean;
 }
 
-/** Returns the step that creates an instance. One that fails to start is deleted again. */
+/** Returns the step that creates an instance. The server deletes one that fails to start, so its values can be corrected. */
 export function creation(
   command: string,
   { project, target, profiles }: Settings,
-  { start, ...instance }: NewInstance,
+  instance: NewInstance,
 ): Step {
-  const address = endpoint("/1.0/instances/{name}", instance.name);
-  const create: Step = {
+  return {
     command,
     request: checked({
       method: "POST",
       url: url("/1.0/instances", { project, target }),
-      body: { ...instance, profiles },
+      body: { ...instance, profiles, delete_on_failed_start: true },
     }),
   };
-  const run: Step = {
-    command: lxc("start", [instance.name], { project }),
-    request: checked({
-      method: "PUT",
-      url: url(subpath(address, "/state"), { project }),
-      body: { action: "start" },
-    }),
-  };
-  const undo = { method: "DELETE", url: url(address, { project }) } as const;
-  return start ? allOrNothing([{ ...create, undo }, run], command) : create;
 }

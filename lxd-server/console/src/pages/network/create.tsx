@@ -2,15 +2,14 @@
 
 import type { JSX } from "preact";
 import type { Action, Form, Step } from "../../actions/action";
-import type { ApiRequest } from "../../api/client";
 import { checked } from "../../api/routes";
 import type { Member } from "../../api/types";
 import type { Config } from "../../editor/document";
 import { assignments, filled, lxc } from "../../lib/command";
-import { path, url } from "../../lib/url";
+import { url } from "../../lib/url";
 import { Checkbox, Select, TextField } from "../../ui/fields";
 import { NetworkPicker } from "../../ui/pickers";
-import { createEverywhere } from "../resources/everywhere";
+import { keysFor, namingMembers } from "../resources/everywhere";
 
 const TYPES = [
   { value: "bridge", label: "Bridge: a private network on all members" },
@@ -40,7 +39,12 @@ function hasParent({ type }: Values): boolean {
 function NetworkFields({ values, bind }: Form<Values>): JSX.Element {
   return (
     <>
-      <TextField label="Name" required about={/\bname\b|already exists/i} {...bind("name")} />
+      <TextField
+        label="Name"
+        required
+        about={/\bname\b|already (exists|created)/i}
+        {...bind("name")}
+      />
       <Select label="Type" options={TYPES} {...bind("type")} />
       {hasParent(values) ? (
         <TextField
@@ -106,23 +110,20 @@ function creation(project: string, hosts: Member[], values: Values): Step {
   const config = hasParent(values) ? { parent: values.parent.trim() } : sharedKeys(values);
   const isPerMember = hasParent(values) && hosts.length > 0;
 
-  const post = (keys: Config, target?: string): ApiRequest =>
-    checked({
-      method: "POST",
-      url: url("/1.0/networks", { project, target }),
-      body: { name, type, config: keys },
-    });
   const command = lxc("network create", [name, ...assignments(config)], {
     type,
     "all-members": isPerMember,
     project,
   });
 
-  return createEverywhere({
-    command,
-    url: url(path`/1.0/networks/${name}`, { project }),
-    hosts: isPerMember ? hosts : [],
-    keysOf: () => config,
-    post,
+  // With the members, the server rejects a name that someone else has half defined. OVN has no such state.
+  const keys = hasParent(values)
+    ? keysFor(hosts, () => config)
+    : { ...keysFor(type === "ovn" ? [] : hosts, () => ({})), config };
+  const request = checked({
+    method: "POST",
+    url: url("/1.0/networks", { project }),
+    body: { name, type, ...keys },
   });
+  return { command, request: namingMembers(hosts, request) };
 }

@@ -151,7 +151,7 @@ export function editRule(
     steps: (values) => [
       replaceRule(set, {
         removed: former,
-        added: { direction: values.direction, rule: toRule(values, former?.rule) },
+        added: [{ direction: values.direction, rule: toRule(values, former?.rule) }],
       }),
     ],
   };

@@ -1,6 +1,6 @@
 // Changes of rule sets.
 
-import type { UndoableStep } from "../../actions/undo";
+import type { Step } from "../../actions/action";
 import { modify } from "../../api/modify";
 import { checked, endpoint } from "../../api/routes";
 import { differences } from "../../editor/document";
@@ -29,10 +29,10 @@ export interface RuleSetName {
 
 interface Replacement {
   removed?: DirectedRule;
-  added?: DirectedRule;
+  added?: DirectedRule[];
 }
 
-export function createRuleSet({ name, project }: RuleSetName, description: string): UndoableStep {
+export function createRuleSet({ name, project }: RuleSetName, description: string): Step {
   const commands = [
     lxc("network acl create", [name], { project }),
     description &&
@@ -46,12 +46,11 @@ export function createRuleSet({ name, project }: RuleSetName, description: strin
       url: url("/1.0/network-acls", { project }),
       body: { name, description },
     }),
-    undo: { method: "DELETE", url: ruleSetUrl({ name, project }) },
   };
 }
 
-/** Adds a rule, removes one, or does both in one request. */
-export function replaceRule(set: RuleSetName, { removed, added }: Replacement): UndoableStep {
+/** Adds rules, removes one, or does both in one request. */
+export function replaceRule(set: RuleSetName, { removed, added = [] }: Replacement): Step {
   const command = (verb: string, { direction, rule }: DirectedRule, defaults: Rule = {}): string =>
     lxc(
       `network acl rule ${verb}`,
@@ -60,21 +59,22 @@ export function replaceRule(set: RuleSetName, { removed, added }: Replacement): 
         project: set.project,
       },
     );
-  const request = (replacement: Replacement) => (): Promise<void> =>
-    modify(ruleSetUrl(set), (present: RuleSet) => replaced(present, replacement));
 
   return {
-    command: [removed && command("remove", removed, BLANK), added && command("add", added)]
+    command: [
+      removed && command("remove", removed, BLANK),
+      ...added.map((rule) => command("add", rule)),
+    ]
       .filter(Boolean)
       .join(" &&\n"),
-    request: request({ removed, added }),
-    undo: request({ removed: added, added: removed }),
+    request: () =>
+      modify(ruleSetUrl(set), (present: RuleSet) => replaced(present, { removed, added })),
   };
 }
 
 function replaced(
   { ingress, egress }: RuleSet,
-  { removed, added }: Replacement,
+  { removed, added = [] }: Replacement,
 ): Pick<RuleSet, "ingress" | "egress"> {
   const rules = { ingress: [...ingress], egress: [...egress] };
 
@@ -87,8 +87,8 @@ function replaced(
     }
     rules[removed.direction].splice(index, 1);
   }
-  if (added) {
-    rules[added.direction].push(added.rule);
+  for (const { direction, rule } of added) {
+    rules[direction].push(rule);
   }
   return rules;
 }

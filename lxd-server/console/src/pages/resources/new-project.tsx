@@ -3,12 +3,10 @@
 import type { JSX } from "preact";
 import type { Action, Form, Step } from "../../actions/action";
 import { ActionButton } from "../../actions/dialog";
-import { allOrNothing } from "../../actions/undo";
-import { checked, endpoint } from "../../api/routes";
+import { checked } from "../../api/routes";
 import type { Config, Devices } from "../../editor/document";
 import { assignments, filled, lxc } from "../../lib/command";
 import { parseSize } from "../../lib/size";
-import { path, url } from "../../lib/url";
 import { names, useNetworks, useProfiles } from "../../state/lists";
 import { Checkbox, NumberField, TextField } from "../../ui/fields";
 import { NetworkPicker, PoolPicker } from "../../ui/pickers";
@@ -164,19 +162,12 @@ function step(values: NewProject): Step {
     size.size && lxc("profile device set default root", assignments(size), { project: name }),
   ].filter(Boolean);
 
-  return allOrNothing([
-    {
-      command: create,
-      request: checked({ method: "POST", url: "/1.0/projects", body: { name, config } }),
-      undo: { method: "DELETE", url: path`/1.0/projects/${name}` },
-    },
-    {
-      command: completions.join("\n"),
-      request: checked({
-        method: "PATCH",
-        url: url(endpoint("/1.0/profiles/{name}", "default"), { project: name }),
-        body: { config: shares, devices },
-      }),
-    },
-  ]);
+  return {
+    command: [create, ...completions].join("\n"),
+    request: checked({
+      method: "POST",
+      url: "/1.0/projects",
+      body: { name, config, profile: { config: shares, devices } },
+    }),
+  };
 }

@@ -2,16 +2,14 @@
 
 import type { JSX } from "preact";
 import type { Action, Form, Step } from "../../actions/action";
-import type { ApiRequest } from "../../api/client";
 import { checked } from "../../api/routes";
 import type { Member } from "../../api/types";
 import type { Config } from "../../editor/document";
 import { assignments, filled, lxc } from "../../lib/command";
-import { path, url } from "../../lib/url";
 import { caller } from "../../state/session";
 import { Checkbox, Select, TextField } from "../../ui/fields";
 import { SizeField } from "../../ui/size";
-import { createEverywhere } from "../resources/everywhere";
+import { keysFor, namingMembers } from "../resources/everywhere";
 
 const ABOUT_SOURCE = /source|director|device|\/|not empty/i;
 
@@ -174,13 +172,6 @@ function steps(values: NewPool, hosts: Member[]): Step[] {
   const perMember = (member: string): Config =>
     filled({ source: sourceOf(values, member), size: isInFile(values, member) ? values.size : "" });
 
-  const post = (config: Config, target?: string): ApiRequest =>
-    checked({
-      method: "POST",
-      url: url("/1.0/storage-pools", { target }),
-      body: { name, driver, config },
-    });
-
   const own = hosts.flatMap(({ server_name }) =>
     assignments(perMember(server_name)).map((pair) => `${server_name}:${pair}`),
   );
@@ -191,6 +182,10 @@ function steps(values: NewPool, hosts: Member[]): Step[] {
         "all-members": hasMembers,
       });
 
-  const address = path`/1.0/storage-pools/${name}`;
-  return [createEverywhere({ command, url: address, hosts, keysOf: perMember, post })];
+  const request = checked({
+    method: "POST",
+    url: "/1.0/storage-pools",
+    body: { name, driver, ...keysFor(hosts, perMember) },
+  });
+  return [{ command, request: namingMembers(hosts, request) }];
 }

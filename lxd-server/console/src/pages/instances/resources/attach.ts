@@ -1,11 +1,11 @@
 // The steps that attach a volume to an instance.
 
-import { allOrNothing, type UndoableStep } from "../../../actions/undo";
+import type { Step } from "../../../actions/action";
 import { checked, endpoint } from "../../../api/routes";
 import type { Instance } from "../../../api/types";
 import type { Config } from "../../../editor/document";
 import { assignments, filled, lxc } from "../../../lib/command";
-import { path, url } from "../../../lib/url";
+import { url } from "../../../lib/url";
 import { targetOf } from "./capacity";
 import { addDevice, type Change, freeDeviceName, numbered } from "./change";
 
@@ -21,6 +21,7 @@ export interface Values {
   boots: boolean;
 }
 
+/** An interruption only leaves an empty volume, which the dialog offers as an existing one. */
 export function createAndAttach(instance: Instance, typed: Values): Change[] {
   const values = { ...typed, name: typed.name.trim() };
   const { name, pool, size, content } = values;
@@ -28,7 +29,7 @@ export function createAndAttach(instance: Instance, typed: Values): Change[] {
   const collection = endpoint("/1.0/storage-pools/{name}/volumes/{type}", pool, "custom");
   const config = filled({ size });
 
-  const create: UndoableStep = {
+  const create: Step = {
     command: lxc("storage volume create", [pool, name, ...assignments(config)], {
       type: content === "block" && content,
       ...scope,
@@ -38,10 +39,9 @@ export function createAndAttach(instance: Instance, typed: Values): Change[] {
       url: url(collection, scope),
       body: { name, config, content_type: content },
     }),
-    undo: { method: "DELETE", url: url(collection + path`/${name}`, scope) },
   };
-  const attachment = attach(instance, values);
-  return [{ ...attachment, ...allOrNothing([create, attachment]) }];
+  const advice = `The empty volume ${name} exists. Another attempt attaches it.`;
+  return [create, { ...attach(instance, values), advice }];
 }
 
 export function attach(instance: Instance, { name, pool, content, mount, boots }: Values): Change {

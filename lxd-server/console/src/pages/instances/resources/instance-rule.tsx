@@ -3,7 +3,6 @@
 // The daemon recognises that set by its name and description, and replaces addresses that change.
 
 import type { Action } from "../../../actions/action";
-import { allOrNothing, type UndoableStep } from "../../../actions/undo";
 import type { Instance } from "../../../api/types";
 import { qualified } from "../../../lib/format";
 import { TextField } from "../../../ui/fields";
@@ -77,7 +76,7 @@ export function addInstanceRule(context: Context): Action<RuleValues> {
         </Notice>
       </>
     ),
-    steps: (values) => [addRules(context, [values])],
+    steps: (values) => addRules(context, [values]),
   });
 }
 
@@ -121,25 +120,21 @@ export function allowOnlyPorts(context: Context): Action<OpenPorts> {
         </Notice>
       </>
     ),
-    steps: ({ tcp, udp }) => [addRules(context, [rejection("tcp", tcp), rejection("udp", udp)])],
+    steps: ({ tcp, udp }) => addRules(context, [rejection("tcp", tcp), rejection("udp", udp)]),
   });
 }
 
-function addRules({ instance, guard, addresses, own }: Context, all: RuleValues[]): Change {
+/** The rules come last and in one request, because an empty rule set changes no traffic. */
+function addRules({ instance, guard, addresses, own }: Context, all: RuleValues[]): Change[] {
   const { project } = instance;
   const name = ruleSetName(instance);
   const description = `Rules for the instance ${qualified(instance)}`;
 
-  const steps: UndoableStep[] = [
+  return [
     ...(own ? [] : [createRuleSet({ name, project }, description)]),
-    ...all.map((values) => replaceRule({ name, project }, { added: ruleFor(addresses, values) })),
+    ...(ruleSetsOf(guard).includes(name) ? [] : [guard.set(applyOnlyRules(guard, name))]),
+    replaceRule({ name, project }, { added: all.map((values) => ruleFor(addresses, values)) }),
   ];
-  if (ruleSetsOf(guard).includes(name)) {
-    return allOrNothing(steps);
-  }
-
-  const assignment = guard.set(applyOnlyRules(guard, name));
-  return { ...assignment, ...allOrNothing([...steps, assignment]) };
 }
 
 function ruleFor(addresses: string[], values: RuleValues): DirectedRule {
