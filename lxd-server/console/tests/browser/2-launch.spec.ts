@@ -14,6 +14,7 @@ import {
   row,
   sh,
   submit,
+  submitAndClose,
   test,
   visit,
   watchFailures,
@@ -106,6 +107,7 @@ test("a virtual machine is created in a project whose profile has no root disk",
     Name: "machine",
     "Disk size": "1",
   });
+  await dialog.getByRole("radio", { name: /^Vm / }).check();
   await expect(field(dialog, "Type")).toHaveValue("virtual-machine");
   await button(dialog, "Launch").click();
   await expect(field(dialog, "Storage pool")).toHaveAccessibleDescription(/Choose a pool/);
@@ -158,6 +160,14 @@ test("a failed launch shows its error at the field, and leaves nothing behind", 
   await field(dialog, "nested").check();
   await submit(dialog);
   expect(lxc("list mended -f csv -c s")).toBe("RUNNING");
+});
+
+test("an instance starts although its tab closes after the first request", async ({ page }) => {
+  storeImage();
+  const dialog = await open(page, "Launch instance", { Name: "alone" });
+  await expect(dialog.getByRole("radio", { name: /tiny/ })).toBeChecked();
+  await submitAndClose(dialog);
+  await expect.poll(() => lxc("list alone -f csv -c s")).toBe("RUNNING");
 });
 
 test("SSH keys are checked, saved and given to cloud-init with its data", async ({ page }) => {
@@ -325,6 +335,28 @@ test("a disk and an export are imported, and a rejected upload leaves nothing be
   await fill(second, { Name: "returned", Network: "lxdbr0" });
   await submit(second);
   expect(lxc("config get returned user.note")).toBe("kept");
+});
+
+test("an export with a volume is placed automatically, and gets its own volume", async ({
+  page,
+}) => {
+  storeImage();
+  const file = createFile("ledger.tar.gz", ":");
+  lxc("launch -q tiny ledger --target node3");
+  lxc("storage volume create local books --target node3");
+  lxc("storage volume attach local books ledger books /books");
+  lxc("exec ledger -- sh -c 'echo exported >/books/text'");
+  lxc(`export -q ledger '${file}'`);
+  lxc("exec ledger -- sh -c 'echo original >/books/text'");
+
+  const dialog = await open(page, "Import instance", { Name: "twin" });
+  await expect(field(dialog, "Member")).toHaveValue("");
+  await field(dialog, "File").setInputFiles(file);
+  await submit(dialog);
+
+  lxc("start twin");
+  expect(lxc("exec twin -- cat /books/text")).toBe("exported");
+  expect(lxc("exec ledger -- cat /books/text")).toBe("original");
 });
 
 test("images are downloaded from the catalogue and uploaded", async ({ page }) => {
