@@ -231,6 +231,7 @@ impl Host {
             .env("PATH", path)
             .env("HOME", self.folder.join("home"))
             .env("LXD_DIR", DATA)
+            .env("LXD_SHARED_DISK", &self.folder)
             .env("LANG", "C.UTF-8")
             .env("RUST_BACKTRACE", "1");
         Ok(command)

@@ -33,6 +33,11 @@ pub fn is_next_release() -> bool {
     cfg!(debug_assertions) && std::env::var_os("LXD_NEXT_RELEASE").is_some()
 }
 
+/// Returns a folder on a disk whose free space the daemon does not judge: `LXD_SHARED_DISK`, only in debug builds.
+pub fn shared_disk() -> Option<PathBuf> {
+    std::env::var_os("LXD_SHARED_DISK").filter(|_| cfg!(debug_assertions)).map(PathBuf::from)
+}
+
 /// Returns whether privileged containers are rejected: `LXD_UNPRIVILEGED_ONLY`.
 pub fn is_unprivileged_only() -> bool {
     std::env::var("LXD_UNPRIVILEGED_ONLY").is_ok_and(|value| shared_api::config::is_true(&value))

@@ -27,6 +27,7 @@ use lxd_member::db::tables::warnings::{self, Condition};
 use lxd_member::error::{self, Error, Result};
 use lxd_member::history;
 use lxd_member::tasks::Task;
+use lxd_member::variables;
 use lxd_resources::model::cache;
 use lxd_resources::model::member;
 use lxd_resources::model::problems;
@@ -36,6 +37,8 @@ use shared_api::health::{self, Code};
 use shared_api::paths;
 use shared_api::projects::DEFAULT;
 use shared_api::warnings::{Severity, Status, Warning};
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
 use std::time::Duration;
 use uuid::Uuid;
 
@@ -283,6 +286,10 @@ async fn full_pools(ctx: &Context) -> Vec<Condition> {
     let mut full = Vec::new();
     for pool in pools::all_on_host(ctx).await.unwrap_or_default() {
         let Ok([space, inodes]) = pools::fullness(ctx, &pool).await else { continue };
+        if is_on_shared_disk(&pool.path()) {
+            continue;
+        }
+
         let (used, noun) = if inodes > space { (inodes, "inodes") } else { (space, "space") };
         // The message only changes with the severity, so that each change is recorded once.
         let (severity, limit) = match used {
@@ -295,6 +302,13 @@ async fn full_pools(ctx: &Context) -> Vec<Condition> {
         full.push(Condition { severity, ..condition }.about(paths::storage_pool(&pool.name)));
     }
     full
+}
+
+/// Returns whether a path is on the disk that simulated hosts share with everything else on their machine.
+fn is_on_shared_disk(path: &Path) -> bool {
+    let device = |path: &Path| path.metadata().ok().map(|found| found.dev());
+    let shared = variables::shared_disk().and_then(|folder| device(&folder));
+    shared.is_some_and(|shared| device(path) == Some(shared))
 }
 
 /// Returns the images whose files are on no member that is online.
