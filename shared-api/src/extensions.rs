@@ -22,8 +22,8 @@ pub const CLUSTER_BACKUP: &str = "cluster_backup";
 /// The extension for the rotation of the members' authority. LXD does not have it.
 pub const KEY_ROTATION: &str = "cluster_key_rotation";
 
-/// The extension for the protocol of copies between clusters. LXD has another one.
-pub const COPY_BETWEEN_CLUSTERS: &str = "copy_between_clusters";
+/// The protocol of copies between clusters, with its version. Clients pass an export to servers without it.
+pub const COPY_BETWEEN_CLUSTERS: &str = "copy_between_clusters_2";
 
 /// The extension for streamed exports, and for imports with overrides. LXD does not have it.
 pub const BACKUP_STREAMS: &str = "backup_streams";

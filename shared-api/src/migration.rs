@@ -13,6 +13,8 @@ pub const KIND: &str = "migration";
 pub const SOCKET: &str = "control";
 /// The name of a WebSocket that only the operations of LXD have.
 pub const LXD_SOCKET: &str = "fs";
+/// The key with the list of [`ReceivedVolume`]s in the metadata of an operation that has created an instance.
+pub const VOLUMES: &str = "volumes";
 
 /// The mode in which the receiver connects to the sender.
 const PULL: &str = "pull";
@@ -30,6 +32,15 @@ pub struct Peer {
     /// The secrets of its WebSockets, by name.
     #[serde(deserialize_with = "config::lenient")]
     pub secrets: Map,
+}
+
+/// A custom volume that was created together with the copy of its instance.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReceivedVolume {
+    pub pool: String,
+    pub name: String,
+    /// The volume of the sender, as `POOL/NAME`.
+    pub original: String,
 }
 
 /// The error for a source with an unknown mode.

@@ -40,17 +40,18 @@ struct Waiting<'a> {
 
 /// Returns whether two servers can copy to each other. LXD and release 0.5 have other protocols.
 pub(crate) async fn can_migrate(one: &Client, other: &Client) -> anyhow::Result<bool> {
-    // The protocol got its present version together with this extension.
-    let extension = extensions::EXPORT_VOLUMES;
+    let extension = extensions::COPY_BETWEEN_CLUSTERS;
     Ok(one.supports(extension).await? && other.supports(extension).await?)
 }
 
 /// Runs a copy to its end. Without a mode, it uses the first one in which the servers can connect.
+///
+/// Returns the finished operation of the receiver, unless that server has stopped responding after it stored the copy.
 pub(crate) async fn migrate(
     sender: &Side<'_>,
     receiver: &Side<'_>,
     mode: Option<Mode>,
-) -> anyhow::Result<()> {
+) -> anyhow::Result<Option<Operation>> {
     for (direct, waiting, active) in
         [(Mode::Pull, sender, receiver), (Mode::Push, receiver, sender)]
     {
@@ -69,7 +70,7 @@ pub(crate) async fn migrate(
         let relayed = relay(&from, &to).await;
         to.unless_done(relayed).await
     };
-    from.unless_done(relayed.await).await
+    from.unless_done(relayed.await).await.map(Some)
 }
 
 impl Client {
@@ -113,14 +114,15 @@ impl Waiting<'_> {
         self.client.websocket(&paths::with_query(&path, &[("secret", &self.secret)])).await
     }
 
-    /// Prints the warnings of a receiver that has confirmed the copy, unless it no longer responds.
-    async fn print_warnings(&self) -> anyhow::Result<()> {
-        let end = self.client.end(&self.operation).await;
-        end.map_or(Ok(()), |end| self.client.print_warnings(&end))
+    /// Returns the operation of a receiver that has confirmed the copy and prints its warnings, unless it no longer responds.
+    async fn end(&self) -> anyhow::Result<Option<Operation>> {
+        let Ok(end) = self.client.end(&self.operation).await else { return Ok(None) };
+        self.client.print_warnings(&end)?;
+        Ok(Some(end))
     }
 
     /// Cancels the operation if the copy has failed, and waits until it has cleaned up.
-    async fn unless_done(&self, result: anyhow::Result<()>) -> anyhow::Result<()> {
+    async fn unless_done(&self, result: anyhow::Result<Operation>) -> anyhow::Result<Operation> {
         if result.is_err() {
             // The operation may have ended, or its server may be lost.
             let _ = self.client.delete(&self.path()).await;
@@ -130,7 +132,11 @@ impl Waiting<'_> {
 }
 
 /// Lets one server connect to the other one, at the first of its addresses that responds.
-async fn connect(waiting: &Side<'_>, active: &Side<'_>, mode: Mode) -> anyhow::Result<()> {
+async fn connect(
+    waiting: &Side<'_>,
+    active: &Side<'_>,
+    mode: Mode,
+) -> anyhow::Result<Option<Operation>> {
     let server = waiting.client.get::<Description>(paths::API).await?.environment;
     let mut addresses = server.addresses;
     if let Some(known) = waiting.client.address() {
@@ -147,17 +153,17 @@ async fn connect(waiting: &Side<'_>, active: &Side<'_>, mode: Mode) -> anyhow::R
             secrets: Map::from([(SOCKET.to_owned(), offer.secret.clone())]),
         };
         let done = async { active.client.conclude(&active.start(Some(peer)).await?).await };
-        match offer.unless_done(done.await.map(drop)).await {
+        match offer.unless_done(done.await).await {
             Err(error) if needs_relay(&error) => first = first.or(Some(error)),
-            Ok(()) if mode == Mode::Push => return offer.print_warnings().await,
-            done => return done,
+            Ok(_) if mode == Mode::Push => return offer.end().await,
+            done => return done.map(Some),
         }
     }
     let text = "The server that has to accept the connection has no \"core.https_address\"";
     Err(first.unwrap_or_else(|| anyhow::anyhow!("{text}. {}", Reason::NeedsRelay)))
 }
 
-async fn relay(sender: &Waiting<'_>, receiver: &Waiting<'_>) -> anyhow::Result<()> {
+async fn relay(sender: &Waiting<'_>, receiver: &Waiting<'_>) -> anyhow::Result<Operation> {
     let (to_sender, from_sender) = sender.open().await?.split();
     let (to_receiver, from_receiver) = receiver.open().await?.split();
     let relayed = tokio::spawn(async {
@@ -165,7 +171,7 @@ async fn relay(sender: &Waiting<'_>, receiver: &Waiting<'_>) -> anyhow::Result<(
     });
     let done = receiver.client.conclude(&receiver.operation).await;
     relayed.abort();
-    done.map(drop)
+    done
 }
 
 /// Passes on messages until one of the servers disconnects, which the other one then notices.

@@ -113,6 +113,40 @@ fn attached_volumes_go_to_another_cluster_with_their_instance() -> Result<()> {
 }
 
 #[test]
+fn a_move_that_does_not_start_only_deletes_the_volumes_that_it_has_created() -> Result<()> {
+    let rack = Rack::new("move-rollback", Ours, 2)?;
+    let _daemons = connect(&rack)?;
+    let [near, far] = &rack.hosts[..] else { bail!("two hosts") };
+    fill(near)?;
+    script(near, "for name in logs kept; do lxc storage volume create local $name; done
+        lxc storage volume attach local data web /data; lxc storage volume attach local kept web /kept
+        lxc profile device add default logs disk pool=local source=logs path=/logs
+        lxc config device add web bridge nic nictype=bridged parent=near0
+        ip link add near0 type bridge; lxc start web")?;
+    script(far, "for name in data earlier; do lxc storage volume create local $name; done")?;
+    let volumes = "ls custom; lxc list --format csv";
+    let before = script(far, volumes)?;
+
+    // The bridge only exists on the former host.
+    let line = "move web far: --stateless --device kept,source=earlier";
+    for mode in ["pull", "push", "relay"] {
+        refused(
+            run(near, Ours, &format!("{line} --mode {mode}")),
+            "does not start at its new place",
+        )?;
+        ensure!(script(far, volumes)? == before, "{mode}");
+        ensure!(near.lxc(&["exec", "web", "cat", "/data/phase"])? == "two\n", "{mode}");
+    }
+
+    far.sh("ip link add near0 type bridge")?;
+    let remarks = near.sh(&format!("lxc {line} 2>&1"))?;
+    let is_named = |name: &str| remarks.contains(&format!("The volume local/{name} was copied"));
+    ensure!(is_named("data") && is_named("logs") && !is_named("kept"), "{remarks}");
+    far.lxc(&["delete", "--force", "web"])?;
+    rack.finish()
+}
+
+#[test]
 fn a_running_original_is_only_paused_for_its_last_changes() -> Result<()> {
     let rack = Rack::new("copy-pause", Ours, 2)?;
     let _daemons = connect(&rack)?;

@@ -10,7 +10,7 @@ use shared_api::exports::Overrides;
 use shared_api::instances::{
     Instance, InstancePost, InstancePut, InstanceStatePut, InstancesPost, ROOT_ONLY,
 };
-use shared_api::migration::Peer;
+use shared_api::migration::{Peer, ReceivedVolume, VOLUMES};
 use shared_api::operations::StatusCode;
 use shared_api::volumes::{CUSTOM, ISO, Volume};
 use shared_api::{extensions, paths};
@@ -39,13 +39,27 @@ pub(super) struct Transfer<'a> {
     pub(super) mode: Option<Mode>,
 }
 
+/// The way in which the data reaches the other remote.
+#[derive(Clone, Copy)]
+enum Route {
+    /// The client passes on an export without volumes.
+    Export,
+    /// The servers send it to each other.
+    Migration { has_volumes: bool },
+}
+
 impl Transfer<'_> {
     /// Creates or refreshes the copy.
     pub(super) async fn copy(&self) -> anyhow::Result<()> {
-        let travelling = self.travelling_volumes().await?;
-        if !can_migrate(self.source, self.target).await? {
-            return self.export_and_import().await;
-        }
+        self.send(self.route().await?).await.map(drop)
+    }
+
+    /// Creates or refreshes the copy. Returns the volumes that the other remote has created for it.
+    async fn send(&self, route: Route) -> anyhow::Result<Vec<ReceivedVolume>> {
+        let Route::Migration { has_volumes } = route else {
+            return self.export_and_import().await.map(|()| Vec::new());
+        };
+
         let instance_only = self.request.source.instance_only;
         let offer = |target: Option<Peer>| {
             json!(InstancePost {
@@ -64,14 +78,17 @@ impl Transfer<'_> {
         let sender = Side { client: self.source, path, request: &offer };
         let create = |peer: Option<Peer>| {
             let mut source = self.request.source.clone().sent_by(peer);
-            let has_volumes = device::volumes(&self.request.instance.devices).next().is_some();
-            if has_volumes && travelling.is_empty() && source.disk_volumes_mode.is_empty() {
+            let has_disks = device::volumes(&self.request.instance.devices).next().is_some();
+            if has_disks && !has_volumes && source.disk_volumes_mode.is_empty() {
                 ROOT_ONLY.clone_into(&mut source.disk_volumes_mode);
             }
             json!(InstancesPost { source, ..self.request.clone() })
         };
         let receiver = Side { client: self.target, path: self.collection(), request: &create };
-        migrate(&sender, &receiver, self.mode).await
+
+        let end = migrate(&sender, &receiver, self.mode).await?;
+        let listed = end.and_then(|end| end.metadata?.remove(VOLUMES));
+        Ok(listed.map(serde_json::from_value).transpose()?.unwrap_or_default())
     }
 
     /// Creates the copy, and deletes the original. A running instance stops for that, and starts at its new place. If
@@ -87,62 +104,69 @@ impl Transfer<'_> {
             self.source.get::<Vec<String>>(&backups).await?.is_empty(),
             "Stored backups cannot move to another remote; delete those of the instance first"
         );
-        let travelling = self.travelling_volumes().await?;
-        if found.status_code == StatusCode::Stopped {
-            self.copy().await?;
-        } else {
-            ensure!(
-                !found.ephemeral,
-                "An ephemeral instance would be deleted when it stops; copy it"
-            );
-            start_protection::check_restart(&found.expanded_config)?;
-            self.require_vacant().await?;
-            // The API also accepts a negative timeout.
-            let key = setting::instance::BOOT_HOST_SHUTDOWN_TIMEOUT;
-            let timeout =
-                config.get(key.name).parse().or_else(|_| config.parsed(key).try_into())?;
-            let stop = InstanceStatePut { timeout, ..action("stop") };
-            let stopped = state::put(self.source, self.name, &stop).await;
-            stopped.context("Stopping the instance failed")?;
-            if let Err(error) = self.copy_and_start().await {
-                let started = state::put(self.source, self.name, &action("start")).await;
-                return Err(match started {
-                    Ok(_) => error,
-                    Err(again) => error.context(format!("The instance stays stopped ({again})")),
-                });
-            }
-        }
+
+        let route = self.route().await?;
+        let received = match found.status_code {
+            StatusCode::Stopped => self.send(route).await?,
+            _ => self.send_running(route, found).await?,
+        };
+
         let path = self.source.in_project(&paths::instance(self.name), &[]);
         let deleted = self.source.run_delete(&path).await;
         deleted.context("The instance was copied, but the original was not deleted")?;
 
-        for volume in travelling {
+        for ReceivedVolume { original, .. } in received {
             ui.remark(format_args!(
-                "The volume {volume} was copied; delete its original with \"lxc storage volume delete\""
+                "The volume {original} was copied; delete its original with \"lxc storage volume delete\""
             ))?;
         }
         Ok(())
     }
 
-    async fn copy_and_start(&self) -> anyhow::Result<()> {
-        self.copy().await?;
+    /// Stops the original, and starts its copy. If that fails, the original starts again.
+    async fn send_running(
+        &self,
+        route: Route,
+        found: &Instance,
+    ) -> anyhow::Result<Vec<ReceivedVolume>> {
+        ensure!(!found.ephemeral, "An ephemeral instance would be deleted when it stops; copy it");
+        start_protection::check_restart(&found.expanded_config)?;
+        self.require_vacant().await?;
+
+        // The API also accepts a negative timeout.
+        let config = Effective::instance(&found.expanded_config);
+        let key = setting::instance::BOOT_HOST_SHUTDOWN_TIMEOUT;
+        let timeout = config.get(key.name).parse().or_else(|_| config.parsed(key).try_into())?;
+        let stop = InstanceStatePut { timeout, ..action("stop") };
+        let stopped = state::put(self.source, self.name, &stop).await;
+        stopped.context("Stopping the instance failed")?;
+
+        let error = match self.send_and_start(route).await {
+            Ok(received) => return Ok(received),
+            Err(error) => error,
+        };
+        Err(match state::put(self.source, self.name, &action("start")).await {
+            Ok(_) => error,
+            Err(again) => error.context(format!("The instance stays stopped ({again})")),
+        })
+    }
+
+    async fn send_and_start(&self, route: Route) -> anyhow::Result<Vec<ReceivedVolume>> {
+        let received = self.send(route).await?;
         if let Err(error) = state::put(self.target, &self.request.name, &action("start")).await {
-            self.delete_copy().await?;
+            self.delete_copy(&received).await?;
             return Err(error.context("The instance does not start at its new place"));
         }
-        Ok(())
+        Ok(received)
     }
 
     /// Deletes a new copy together with the volumes that it has received.
-    async fn delete_copy(&self) -> anyhow::Result<()> {
+    async fn delete_copy(&self, received: &[ReceivedVolume]) -> anyhow::Result<()> {
         let copy: Instance = self.target.get(&self.path()).await?;
         self.target.run_delete(&self.path()).await?;
 
-        let open = self.open_disks();
-        for (disk, pool, name) in device::volumes(&copy.devices) {
-            if open.iter().any(|(one, ..)| *one == disk) {
-                self.target.delete(&volume_path(self.target, &copy, pool, name)).await?;
-            }
+        for ReceivedVolume { pool, name, .. } in received {
+            self.target.delete(&volume_path(self.target, &copy, pool, name)).await?;
         }
         Ok(())
     }
@@ -214,14 +238,21 @@ impl Transfer<'_> {
         open
     }
 
-    /// Returns the volumes that a new copy receives, as `POOL/NAME`.
+    /// Returns the route that both servers support.
     ///
     /// # Errors
     /// The copy would get a volume of the other remote only because of its name.
-    async fn travelling_volumes(&self) -> anyhow::Result<Vec<String>> {
+    async fn route(&self) -> anyhow::Result<Route> {
+        let can_migrate = can_migrate(self.source, self.target).await?;
+        let has_volumes = self.check_volumes(can_migrate).await?;
+        Ok(if can_migrate { Route::Migration { has_volumes } } else { Route::Export })
+    }
+
+    /// Returns whether a new copy receives the volumes of open disks, or an error for the first one that stays.
+    async fn check_volumes(&self, can_migrate: bool) -> anyhow::Result<bool> {
         let mut open = self.open_disks();
         if open.is_empty() {
-            return Ok(Vec::new());
+            return Ok(false);
         }
 
         if self.request.source.refresh {
@@ -230,7 +261,7 @@ impl Transfer<'_> {
                 copy => {
                     let kept = copy?.devices;
                     open.retain(|(disk, ..)| device::volumes(&kept).all(|own| own.0 != *disk));
-                    return open.first().map_or(Ok(Vec::new()), |disk| Err(self.stays(*disk)));
+                    return open.first().map_or(Ok(false), |disk| Err(self.stays(*disk)));
                 }
             }
         }
@@ -242,14 +273,13 @@ impl Transfer<'_> {
         if has_namesake
             || self.name.contains('/')
             || self.request.source.disk_volumes_mode == ROOT_ONLY
-            || !can_migrate(self.source, self.target).await?
+            || !can_migrate
         {
             return Err(self.stays(open[0]));
         }
 
         let path = self.source.in_project(&paths::instance(self.name), &[]);
         let original: Instance = self.source.get(&path).await?;
-        let mut travelling = Vec::new();
         for disk in open {
             let own = device::volumes(&original.expanded_devices).find(|own| own.0 == disk.0);
             let (_, pool, name) = own.ok_or_else(|| self.stays(disk))?;
@@ -260,9 +290,8 @@ impl Transfer<'_> {
             if volume.content_type == ISO || users.count() > 1 {
                 return Err(self.stays(disk));
             }
-            travelling.push(format!("{pool}/{name}"));
         }
-        Ok(travelling)
+        Ok(true)
     }
 
     /// Returns the error for a disk whose volume does not travel.

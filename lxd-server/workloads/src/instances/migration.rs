@@ -24,12 +24,13 @@ use lxd_resources::model::names::instance_url;
 use lxd_resources::model::project_limits;
 use lxd_resources::model::projects::Place;
 use lxd_resources::model::root_disk::RootDisk;
+use serde_json::json;
 use shared_api::config::instance::APPLY_TEMPLATE;
 use shared_api::config::{device, interface_names};
 use shared_api::exports::Overrides;
 use shared_api::instances::identity::remove_own_keys;
 use shared_api::instances::{InstanceKind, InstancePost, InstancePut, InstancesPost, ROOT_ONLY};
-use shared_api::migration::Peer;
+use shared_api::migration::{Peer, VOLUMES};
 use shared_api::name::InstanceName;
 use shared_api::operations::Operation;
 
@@ -225,7 +226,7 @@ async fn receive(ctx: &Context, link: &Link, draft: &mut Draft) -> Result<()> {
 
     let data = Foreign::Server(OfferedVolume::of(link));
     let added = attached::add(ctx, draft, &offer.index, &data, &changes, &mut snapshots);
-    let notes = Box::pin(added).await?;
+    let added = Box::pin(added).await?;
     let found = Box::pin(exports::find_substitutes(ctx, draft, &offer.index, &changes)).await?;
     let disk_bytes = disk::limit_of(ctx, draft).await?;
     let template_event = is_new.then(|| "copy".to_owned());
@@ -233,7 +234,8 @@ async fn receive(ctx: &Context, link: &Link, draft: &mut Draft) -> Result<()> {
     Box::pin(build(ctx, draft, &origin)).await?;
     substitutes::report(link.progress(), &draft.name, &found);
     identities::report_released(ctx, draft, &Notes::new(link.progress())).await;
-    notes.into_iter().for_each(|note| Notes::new(link.progress()).add(note));
+    added.warnings.into_iter().for_each(|note| Notes::new(link.progress()).add(note));
+    link.progress().add_metadata(VOLUMES, json!(added.volumes));
 
     draft.disks.iter().for_each(|disk| disk.announce(ctx, &draft.who));
     let url = instance_url(&draft.project, &draft.name);

@@ -33,7 +33,8 @@ pub(super) async fn copy(
         json!(VolumesPost { source: request.source.clone().sent_by(peer), ..request.clone() })
     };
     let sender = Side { client: &source.client, path: source.path(), request: &offer };
-    migrate(&sender, &Side { client: &new.client, path: collection, request: &create }, mode).await
+    let receiver = Side { client: &new.client, path: collection, request: &create };
+    migrate(&sender, &receiver, mode).await.map(drop)
 }
 
 /// Copies a volume without users with its snapshots, and then deletes the original.

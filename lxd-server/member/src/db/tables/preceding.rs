@@ -15,9 +15,10 @@ pub const VERSION: &str = "0.5";
 /// The number of its schema steps.
 pub const SCHEMA: u64 = 32;
 
-/// The API extensions whose fields its members ignore. Their exports would lack volumes without a warning, and their dry
-/// runs would restore.
-pub const IGNORED_EXTENSIONS: &[&str] = &[extensions::EXPORT_VOLUMES, extensions::RESTORE_DRY_RUN];
+/// The API extensions that its members would get wrong. They have another protocol for copies, their exports would lack
+/// volumes without a warning, and their dry runs would restore.
+pub const IGNORED_EXTENSIONS: &[&str] =
+    &[extensions::COPY_BETWEEN_CLUSTERS, extensions::EXPORT_VOLUMES, extensions::RESTORE_DRY_RUN];
 
 /// The number of its API extensions.
 const EXTENSIONS: usize = 349;

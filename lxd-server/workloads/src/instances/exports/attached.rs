@@ -12,6 +12,14 @@ use lxd_member::error::{Error, Result};
 use lxd_resources::pools;
 use shared_api::config::{Devices, Map, device, disk_source};
 use shared_api::exports::{Index, Overrides};
+use shared_api::migration::ReceivedVolume;
+
+/// The volumes that a new instance gets.
+#[derive(Default)]
+pub(in crate::instances) struct Added {
+    pub(in crate::instances) volumes: Vec<ReceivedVolume>,
+    pub(in crate::instances) warnings: Vec<String>,
+}
 
 /// A volume of the export, and the new volume that gets its data.
 struct Imported<'a> {
@@ -21,7 +29,7 @@ struct Imported<'a> {
     name: String,
 }
 
-/// Adds the volumes of an export to the new instance, and attaches them to it and to its `snapshots`. Returns the warnings.
+/// Adds the volumes of an export to the new instance, and attaches them to it and to its `snapshots`.
 pub(in crate::instances) async fn add(
     ctx: &Context,
     draft: &mut Draft,
@@ -29,9 +37,9 @@ pub(in crate::instances) async fn add(
     data: &Foreign,
     overrides: &Overrides,
     snapshots: &mut [Snapshot],
-) -> Result<Vec<String>> {
+) -> Result<Added> {
     if instance.attached.is_empty() {
-        return Ok(Vec::new());
+        return Ok(Added::default());
     }
     let devices = candidates(ctx, draft, instance, overrides).await?;
 
@@ -72,10 +80,15 @@ pub(in crate::instances) async fn add(
     }
 
     snapshots.iter_mut().try_for_each(|snapshot| redirect(instance, &all, snapshot))?;
-    Ok(warnings)
+    Ok(Added { volumes: all.into_iter().map(Imported::describe).collect(), warnings })
 }
 
 impl Imported<'_> {
+    fn describe(self) -> ReceivedVolume {
+        let original = format!("{}/{}", self.index.pool, self.index.name);
+        ReceivedVolume { pool: self.pool, name: self.name, original }
+    }
+
     /// Returns a disk with the new volume as its source.
     fn attach(&self, disk: &Map) -> Map {
         let mut disk = disk.clone();

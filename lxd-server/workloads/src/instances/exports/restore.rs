@@ -70,7 +70,7 @@ pub async fn restore_backup(
         foreign_keys::adapt(draft.kind()?, &mut draft.request.instance, &mut snapshots)?;
     let data = Foreign::Upload(Arc::clone(&upload));
     let added = attached::add(ctx, &mut draft, index, &data, overrides, &mut snapshots);
-    notes.extend(Box::pin(added).await?);
+    notes.extend(Box::pin(added).await?.warnings);
     let found = Box::pin(find_substitutes(ctx, &draft, index, overrides)).await?;
 
     let keys = &draft.request.instance.config;
