@@ -22,6 +22,7 @@ const Q_XGETQSTAT: u32 = 0x5805;
 const Q_GETQUOTA: u32 = 0x0080_0007;
 const Q_SETQUOTA: u32 = 0x0080_0008;
 const FS_QUOTA_PDQ_ENFD: u16 = 1 << 5;
+const FS_XFLAG_IMMUTABLE: u32 = 0x8;
 const FS_XFLAG_PROJINHERIT: u32 = 0x200;
 /// The unit of limits in bytes.
 const BLOCK: u64 = 1024;
@@ -32,7 +33,7 @@ pub struct ProjectQuota(File);
 
 /// The kernel's `struct fsxattr`.
 #[repr(C)]
-#[derive(Default)]
+#[derive(Clone, Copy, Default)]
 struct Attributes {
     flags: u32,
     extents: [u32; 2],
@@ -165,6 +166,18 @@ fn set_project(file: &File, project: u32) -> Result<()> {
     if file.metadata()?.is_dir() {
         attributes.flags |= FS_XFLAG_PROJINHERIT;
     }
+
+    // ext4 only changes the project of an immutable file in the call that lifts this flag.
+    if attributes.flags & FS_XFLAG_IMMUTABLE != 0 {
+        set_attributes(
+            file,
+            Attributes { flags: attributes.flags & !FS_XFLAG_IMMUTABLE, ..attributes },
+        )?;
+    }
+    set_attributes(file, attributes)
+}
+
+fn set_attributes(file: &File, attributes: Attributes) -> Result<()> {
     let request = libc::_IOW::<Attributes>(b'X'.into(), 32);
     // SAFETY: this is FS_IOC_FSSETXATTR with its structure.
     let result = unsafe { libc::ioctl(file.as_raw_fd(), request, &raw const attributes) };

@@ -17,6 +17,19 @@ for kind in ext4 xfs; do
     lxc config device set sized root size=20MiB
     fails fill
     lxc delete --force sized
+
+    # Protected files count towards a later size, and stay protected.
+    lxc storage volume create quotas flagged
+    volume=/mnt/$kind/pool/custom/default_flagged
+    mkdir $volume/folder
+    head --bytes 15M /dev/zero | tee $volume/log >$volume/folder/locked
+    chattr +a $volume/log
+    chattr +i $volume/folder/locked $volume/folder
+    fails lxc storage volume set quotas flagged size=20MiB
+    lxc storage volume set quotas flagged size=40MiB
+    for protected in log folder/locked folder/new; do fails truncate --size 0 $volume/$protected; done
+    lxc storage volume delete quotas flagged
+
     lxc storage delete quotas
     umount /mnt/$kind
     rm /var/$kind.img

@@ -7,7 +7,7 @@ use containers::ProjectQuota;
 use tokio::io::AsyncReadExt;
 use tokio::time::timeout;
 
-use super::flagged::{self, Flagged};
+use super::flagged::Flagged;
 use super::tree;
 use crate::programs::Program;
 use crate::storage::{Error, blocking, dir};
@@ -77,13 +77,7 @@ pub(in crate::storage) async fn delete(path: &Path) -> Result<(), Error> {
 pub(in crate::storage) fn limit(path: &Path, bytes: Option<u64>) -> Result<(), Error> {
     let Some(quota) = ProjectQuota::open(path) else { return Ok(()) };
     if bytes.is_some() {
-        let assigned = match quota.assign() {
-            Err(error) if error.kind() == ErrorKind::PermissionDenied => {
-                flagged::while_all_lifted(path, || quota.assign())
-            }
-            assigned => assigned,
-        };
-        assigned.map_err(Error::host("set the project of", path))?;
+        quota.assign().map_err(Error::host("set the project of", path))?;
         Error::check_size(usage(path)?.unwrap_or(0), bytes)?;
     }
     quota.limit(bytes).map_err(Error::host("limit", path))
