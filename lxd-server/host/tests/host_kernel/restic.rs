@@ -157,6 +157,24 @@ fn one_volume_is_restored_with_more_holes_than_the_pool_has_space() {
 }
 
 #[test]
+fn flags_that_a_pool_cannot_store_are_losses() {
+    inside("restic::flags_that_a_pool_cannot_store_are_losses", |sandbox| async move {
+        let repository = create(&sandbox).await;
+        let pool = pool(&sandbox, "dir").await;
+        let [original, copy] = ["1", "2"].map(|name| Volume::custom("default", name));
+        let root = fill(&pool, &original, "touch plain skipped; chattr +d skipped").await;
+        let id = store(&repository, &[tree("volume", root)], None).await.unwrap().id;
+
+        let path = pool.path();
+        sh(&format!("cd {0}; mount -t ramfs none {0}; cp -a . {0}", path.display()));
+        let saved = Saved { repository, id, tree: "volume".into(), disk_bytes: None };
+        let restored = restore(&saved, &pool, &copy, Quota::default()).await.unwrap();
+
+        assert_eq!(restored.losses, ["The storage pool cannot store the flags of \"./skipped\""]);
+    });
+}
+
+#[test]
 fn damaged_data_fails_a_restore() {
     inside("restic::damaged_data_fails_a_restore", |sandbox| async move {
         let repository = create(&sandbox).await;

@@ -192,7 +192,7 @@ async fn fill(saved: &Saved, tree: Arc<Tree>, plan: Arc<Plan>) -> Result<Differe
         })?;
         match flagged.apply_in(&tree) {
             Err(Error::LostAttributes(names)) => {
-                remarks.push(format!("The storage pool cannot store the flags of {names}"));
+                problems.push(format!("The storage pool cannot store the flags of {names}"));
             }
             applied => applied?,
         }
