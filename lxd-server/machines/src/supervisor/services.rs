@@ -1,6 +1,6 @@
 //! The programs that emulate devices for QEMU. They inherit listening sockets, so nothing has to wait for their start.
 
-use std::io::{Error, Result};
+use std::io::{Error, ErrorKind, Result};
 use std::os::fd::AsRawFd;
 use std::os::unix::net::UnixListener;
 use std::path::Path;
@@ -27,6 +27,17 @@ pub(super) fn start_tpm() -> Result<Child> {
 
 /// Serves a directory as the sandbox's root, because the server acts for all users of the guest.
 pub(super) fn start_share(directory: &Path, socket: &str) -> Result<Child> {
+    // The server would only end, and QEMU would report an error of their protocol.
+    if directory
+        .join(".")
+        .metadata()
+        .is_err_and(|error| error.kind() == ErrorKind::PermissionDenied)
+    {
+        return Err(Error::other(
+            "Other users of the host cannot enter the directory; allow that with chmod, or set \"shift=true\" for a trusted guest",
+        ));
+    }
+
     let directory = directory.display().to_string();
     let mut command;
     if Path::new(VIRTIOFSD).exists() {

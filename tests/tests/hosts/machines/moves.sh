@@ -17,7 +17,8 @@ eventually guest m 'test -b /dev/sdc -a -b /dev/vda'
 lxc storage volume detach local first m
 guest m 'echo second | dd of=/dev/sdc conv=fsync; echo third | dd of=/dev/vda conv=fsync'
 
-lxc config device add m code disk source="$PWD" path=/mnt/code
+rejected 'cannot enter the directory' lxc config device add m code disk source="$PWD" path=/mnt/code
+lxc config device add m code disk source="$PWD" path=/mnt/code shift=true
 rejected 'without a restart: Device "code" is a path of the host' lxc move m --target node2
 lxc config device remove m code
 
