@@ -84,6 +84,26 @@ fn a_replica_starts_and_the_former_owner_delivers_its_newer_data() -> Outcome {
 }
 
 #[test]
+fn the_instance_has_the_named_snapshot_if_only_its_volume_had_newer_data() -> Outcome {
+    let [mut one, two, _three] = cluster()?;
+    launch_with_volume(&one, "node1", replicated(1, "manual"))?;
+    wait_until_eq(|| one.path("local/containers/web/backup.yaml").exists(), true);
+    one.write(ROOT, "old");
+    replicate(&one);
+    one.write(FILES, "new");
+    one.power_off();
+
+    wait_for_plan(&two, "node1", &[true]);
+    two.post(FAILOVER, json!({"member": "node1", "force": true}))?;
+    one.start();
+    let lost = wait_until_delivered(&two);
+
+    attached_snapshots::restore_all(&two, WEB, &lost)?;
+    assert_eq!([two.read(ROOT), two.read(FILES)], ["old", "new"]);
+    Ok(())
+}
+
+#[test]
 fn only_guarded_instances_stop_without_a_quorum() -> Outcome {
     let [one, mut two, mut three] = cluster()?;
     one.on("node1").launch("web", replicated(1, "automatic"))?;

@@ -158,8 +158,12 @@ async fn salvage(ctx: &Context, failover: Failover, group: &[InstanceId]) -> Res
 
     let steps = async |_: &mut Job| {
         ctx.runtime.close_files(id).await;
-        for volume in &failover.remains {
-            Salvaged { ctx, instance: id, volume }.run().await?;
+        // The root volume is the last. Its snapshot stands for those of the others, even if it has no newer data.
+        let mut has_newer_data = false;
+        for volume in failover.remains.iter().rev() {
+            let is_needed = has_newer_data && volume.id == id.volume();
+            Salvaged { ctx, instance: id, volume, is_needed }.run().await?;
+            has_newer_data |= ctx.db.read(|tx| snapshots::exists(tx, volume.lost.id)).await?;
         }
 
         // A volume may have been deleted, have got another id, or have become unique since the failover was read.
@@ -202,6 +206,8 @@ struct Salvaged<'a> {
     ctx: &'a Context,
     instance: InstanceId,
     volume: &'a Remainder,
+    /// Whether its contents become a snapshot even if the replica had all of them.
+    is_needed: bool,
 }
 
 impl Salvaged<'_> {
@@ -239,7 +245,7 @@ impl Salvaged<'_> {
 
     /// Sends the missing snapshots and the contents to the member that has the volume now.
     async fn deliver(&self, present: &volumes::Volume) -> Result<()> {
-        let Self { ctx, instance, volume } = *self;
+        let Self { ctx, instance, volume, is_needed } = *self;
         let Some(point) = volume.point else { return Ok(()) };
         let mut target = replicated(present, Vec::new());
         if present.kind == Kind::Container {
@@ -272,7 +278,7 @@ impl Salvaged<'_> {
         };
         // A link to a volume that is not mounted must lead to an error.
         if volume.name.on_host().path(&pool.path()).symlink_metadata().is_ok()
-            && !is_unchanged().await?
+            && (is_needed || !is_unchanged().await?)
         {
             sources.push((Source::Volume(volume.name.on_host()), &volume.lost));
         }
