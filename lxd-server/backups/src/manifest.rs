@@ -2,6 +2,7 @@
 
 use base::id::VolumeId;
 use lxd_member::db::inventory::Object;
+use lxd_member::db::tables::backup_records::volume_tree;
 use serde::{Deserialize, Serialize};
 use shared_api::exports::Index;
 use shared_api::volumes::Volume;
@@ -52,9 +53,4 @@ impl SavedVolume {
     pub(super) fn tree(&self) -> PathBuf {
         volume_tree(&self.key())
     }
-}
-
-/// Returns the directory with the files of the volume `POOL/NAME`.
-pub(super) fn volume_tree(key: &str) -> PathBuf {
-    format!("volumes/{key}").into()
 }

@@ -1,7 +1,8 @@
 //! The places of the disks of an instance, by which the paths in the instance become paths in its backup.
 
 use super::catalog::Entry;
-use super::manifest::{DATABASE, INSTANCE, volume_tree};
+use super::manifest::{DATABASE, INSTANCE};
+use lxd_member::db::tables::backup_records::volume_tree;
 use shared_api::backups::Kind;
 use shared_api::config::device::get;
 use shared_api::config::{Devices, Map, disk_source};

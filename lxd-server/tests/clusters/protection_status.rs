@@ -89,6 +89,36 @@ fn all_instances_are_listed_and_only_volumes_with_keys() -> Outcome {
 }
 
 #[test]
+fn an_instance_only_survives_with_the_volumes_that_its_copies_contain() -> Outcome {
+    let [one] = cluster()?;
+    add_target(&one);
+    one.init("web", json!({}))?;
+    let survives = || {
+        let survives = status(&one, "web")["assessment"]["survives"].take();
+        ["mistake", "loss_of_cluster"].map(|event| survives[event].clone())
+    };
+    let back_up = |trees: &[&str]| {
+        let mut backup = succeeded(1);
+        backup.sizes.expected.extend(trees.iter().map(|tree| (tree.into(), 0)));
+        record(&one, "web", Duty::Backup, backup);
+    };
+
+    // The target is a directory, which may be in the cluster.
+    one.snapshot(WEB, "")?;
+    back_up(&["instance"]);
+    assert_eq!(survives(), ["yes", "not-checked"]);
+
+    one.post(LOCAL, json!({"name": "data"}))?;
+    one.patch(WEB, disk("data"))?;
+    assert_eq!(survives(), ["no", "no"]);
+    one.snapshot(DATA, "")?;
+    assert_eq!(survives(), ["yes", "no"]);
+    back_up(&["instance", "volumes/local/data"]);
+    assert_eq!(survives(), ["yes", "not-checked"]);
+    Ok(())
+}
+
+#[test]
 fn an_import_keeps_a_missing_policy_and_the_status_names_it() -> Outcome {
     let [one] = cluster()?;
     create(&one, "old", json!({}))?;

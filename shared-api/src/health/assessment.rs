@@ -99,6 +99,10 @@ pub struct Circumstances {
     pub is_misplaced: bool,
     /// Whether one of its backups is on a server. A directory may or may not be outside of the cluster.
     pub has_backup_on_server: bool,
+    /// Whether one of its volumes is in none of its newest backups.
+    pub has_volume_without_backup: bool,
+    /// Whether one of its volumes has no snapshot.
+    pub has_volume_without_snapshot: bool,
     /// Whether one of its forwards is on several members, between which the operator's routers choose.
     pub has_external_route: bool,
     /// The member whose outage explains a problem, by the text of the problem.
@@ -320,13 +324,15 @@ fn survival(one: &Protection, known: &Circumstances, state: FailoverState) -> Su
         Automatic | Suspended | Manual => Answer::Yes,
     };
 
-    let loss_of_cluster = match one.last_backup {
+    let backup = one.last_backup.filter(|_| !known.has_volume_without_backup);
+    let loss_of_cluster = match backup {
         None => Answer::No,
         Some(_) if known.has_backup_on_server && one.backup_problems.is_empty() => Answer::Yes,
         Some(_) => Answer::NotChecked,
     };
 
-    let has_snapshot = one.last_snapshot.is_some() && !known.is_down;
-    let mistake = if has_snapshot || one.last_backup.is_some() { Answer::Yes } else { Answer::No };
+    let has_snapshot =
+        one.last_snapshot.is_some() && !known.is_down && !known.has_volume_without_snapshot;
+    let mistake = if has_snapshot || backup.is_some() { Answer::Yes } else { Answer::No };
     Survival { mistake, loss_of_host, loss_of_cluster }
 }

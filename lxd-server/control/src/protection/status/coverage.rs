@@ -16,6 +16,7 @@ use lxd_member::error::Result;
 use lxd_resources::model::expand::{self, Expanded};
 use lxd_resources::model::protect;
 use lxd_workloads::data::dates;
+use lxd_workloads::replicas::scope::Scope;
 use shared_api::backups::Kind;
 use shared_api::config::protect::{Backups, POLICY, SCHEDULE, TEST_SCHEDULE, is_protection_key};
 use shared_api::config::target::Settings;
@@ -30,7 +31,8 @@ pub(crate) struct Coverage {
     known: Protection,
     snapshot: Option<Timestamp>,
     has_snapshot_schedule: bool,
-    has_backup_on_server: bool,
+    /// The facts about its snapshots and backups.
+    circumstances: Circumstances,
     work: Vec<Work>,
 }
 
@@ -38,11 +40,7 @@ impl Coverage {
     /// Returns the protection without replicas, with the members of a view.
     pub(super) fn draft(&self, view: &View, errors: Errors) -> Draft {
         let is_online = view.is_online(&self.known.location);
-        let known = Circumstances {
-            is_down: !is_online,
-            has_backup_on_server: self.has_backup_on_server,
-            ..Circumstances::default()
-        };
+        let known = Circumstances { is_down: !is_online, ..self.circumstances.clone() };
         Draft { shown: self.show(view.now, is_online, errors), known }
     }
 
@@ -97,6 +95,22 @@ impl Facts {
             records,
             snapshots: snapshots::newest(tx, node)?,
         })
+    }
+
+    /// Returns the coverage of an instance together with its volumes.
+    pub(super) fn scope(&self, scope: &Scope) -> Coverage {
+        let mut coverage = self.instance(&scope.instance);
+        let Coverage { circumstances: known, work, .. } = &mut coverage;
+
+        let backups =
+            work.iter().filter(|work| work.duty == Duty::Backup && work.record.succeeded.is_some());
+        known.has_volume_without_backup =
+            device::volumes(&scope.instance.devices).any(|(_, pool, name)| {
+                backups.clone().all(|work| work.record.sizes.lacks(&format!("{pool}/{name}")))
+            });
+        known.has_volume_without_snapshot =
+            scope.volumes.iter().any(|volume| !self.snapshots.contains_key(&volume.id));
+        coverage
     }
 
     /// Returns the coverage of an instance whose configuration includes the keys of its policy.
@@ -155,7 +169,7 @@ impl Facts {
                 known,
                 snapshot: None,
                 has_snapshot_schedule: false,
-                has_backup_on_server: false,
+                circumstances: Circumstances::default(),
                 work: work.collect(),
             }
         };
@@ -174,7 +188,10 @@ impl Facts {
             known,
             snapshot: self.snapshots.get(&id).and_then(|date| date.parse().ok()),
             has_snapshot_schedule: !dates::schedule(config).is_never(),
-            has_backup_on_server: self.has_backup_on_server(id),
+            circumstances: Circumstances {
+                has_backup_on_server: self.has_backup_on_server(id),
+                ..Circumstances::default()
+            },
             work: self.work(id, backups),
         }
     }

@@ -56,7 +56,7 @@ pub async fn list(
             others.extend(facts.database().into_iter().filter(|_| who.sees_everything()));
         }
         let scopes = scope::of(tx, rows)?.into_iter();
-        Ok((Vec::from_iter(scopes.map(|one| (facts.instance(&one.instance), one))), others))
+        Ok((Vec::from_iter(scopes.map(|one| (facts.scope(&one), one))), others))
     });
     let (instances, others) = read.await?;
     let (coverages, scopes): (Vec<_>, Vec<_>) = instances.into_iter().unzip();
@@ -108,7 +108,7 @@ pub fn after_outages(tx: &mut Tx<'_>, now: Timestamp) -> Result<Vec<Protection>>
     let facts = Facts::read(tx, None)?;
     let view = View::stored(tx, now)?;
     let assess = |scope: &Scope| {
-        let mut draft = facts.instance(&scope.instance).draft(&view, Errors::Hidden);
+        let mut draft = facts.scope(scope).draft(&view, Errors::Hidden);
         view.add_replicas(&mut draft, scope, DryRun::default());
         view.add_lease(&mut draft, scope);
         draft.assess()

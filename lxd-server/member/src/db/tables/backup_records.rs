@@ -107,6 +107,13 @@ impl Key {
     }
 }
 
+impl Sizes {
+    /// Returns whether the latest backup is known to lack the custom volume `POOL/NAME`.
+    pub fn lacks(&self, volume: &str) -> bool {
+        !self.expected.is_empty() && !self.expected.contains_key(&volume_tree(volume))
+    }
+}
+
 impl Duty {
     pub fn name(self) -> &'static str {
         match self {
@@ -116,6 +123,11 @@ impl Duty {
             Self::Check => "check",
         }
     }
+}
+
+/// Returns the directory of the custom volume `POOL/NAME` in a backup.
+pub fn volume_tree(key: &str) -> PathBuf {
+    format!("volumes/{key}").into()
 }
 
 /// Returns the records about the volumes of a member or of all, and those that are about no volume.
