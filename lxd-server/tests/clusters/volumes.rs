@@ -37,8 +37,9 @@ fn each_member_can_have_a_volume_of_a_name() -> Outcome {
 fn volumes_stay_as_they_are_while_instances_use_them() -> Outcome {
     let [one, two] = cluster()?;
     let missing = "Failed loading custom volume: Storage volume not found";
-    two.post(LOCAL, json!({"name": "data"}))?;
     rejected(one.on("node1").init("far", disk("data")), missing);
+    two.post(LOCAL, json!({"name": "data"}))?;
+    rejected(one.on("node1").init("far", disk("data")), "It is on \"node2\"");
     one.on("node2").launch("web", disk("data"))?;
     let attached = &two.containers.instance("web").unwrap().devices["data"];
     assert_eq!(two.path(FILES), std::path::Path::new(&attached["source"]));

@@ -84,14 +84,19 @@ pub fn find(
     pool: &str,
     source: &str,
 ) -> Result<Option<Volume>> {
-    let home = projects::owner(tx, project, VOLUMES)?;
-    let found = table::by_name(tx, Kind::Custom, pool, &home.name, source)?;
+    let found = namesakes(tx, project, pool, source)?;
     if let Some(local) = found.iter().find(|volume| volume.is_available_on(node)) {
         return Ok(Some(local.clone()));
     }
 
     let Some(remote) = found.into_iter().next() else { return Ok(None) };
     Ok(isos::is_portable(tx, &remote)?.then_some(remote))
+}
+
+/// Returns the custom volumes that have a name in a project, on any member.
+pub fn namesakes(tx: &mut Tx<'_>, project: &str, pool: &str, name: &str) -> Result<Vec<Volume>> {
+    let home = projects::owner(tx, project, VOLUMES)?;
+    table::by_name(tx, Kind::Custom, pool, &home.name, name)
 }
 
 /// Returns whether other instances than this one use a volume.

@@ -15,7 +15,7 @@ use lxd_member::jobs::Locked;
 use lxd_resources::model::expand::Expanded;
 use lxd_resources::model::locks::volume_lock;
 use lxd_resources::model::placement::Together;
-use lxd_resources::model::volume_users::{find, has_other_users, users_of};
+use lxd_resources::model::volume_users::{find, has_other_users, namesakes, users_of};
 use lxd_resources::pools;
 use shared_api::config::{Devices, Effective, Map, device, disk_source, setting};
 use shared_api::instances::InstanceKind;
@@ -46,8 +46,9 @@ impl<'a> Consumer<'a> {
         devices: &Devices,
         name: &str,
     ) -> Result<Volume> {
-        let missing = || Error::invalid("Failed loading custom volume: Storage volume not found");
-        let volume = found.ok_or_else(missing)?;
+        let Some(volume) = found else {
+            return Err(self.missing(tx, devices, name)?);
+        };
         let has_path = device::get(&devices[name], "path").is_some();
         let is_repeated = device::volumes(devices).any(|(other, pool, source)| {
             other != name && pool == volume.pool && source == volume.name
@@ -63,6 +64,19 @@ impl<'a> Consumer<'a> {
             _ => return Ok(volume),
         };
         Err(Error::invalid(format_args!("Custom {} volumes {problem}", volume.content_type())))
+    }
+
+    /// Returns LXD's error for a device without a volume, and names the member of a namesake.
+    fn missing(self, tx: &mut Tx<'_>, devices: &Devices, name: &str) -> Result<Error> {
+        let mut text = String::from("Failed loading custom volume: Storage volume not found");
+        if let Some((_, pool, source)) = device::volumes(devices).find(|disk| disk.0 == name)
+            && let Some(Volume { member, .. }) = namesakes(tx, self.project, pool, source)?.first()
+        {
+            text = format!(
+                "{text} on the member of the instance. It is on \"{member}\"; move it with \"lxc storage volume move\""
+            );
+        }
+        Ok(Error::invalid(text))
     }
 }
 
