@@ -27,8 +27,12 @@ fn no_backups(facts: &Facts) -> Option<Finding> {
 
     (is_lacking && facts.expects_backups).then(|| {
         let key = setting::server::BACKUPS_EXPECTED.name;
+        let advice = match instances().any(|one| !one.target.is_empty()) {
+            true => "Wait for the schedule, or begin with \"lxc backup create\"",
+            false => "Add a backup target and a schedule, as \"lxc backup --help\" shows",
+        };
         let remedies = [
-            Remedy::advice("Add a backup target and a schedule, as \"lxc backup --help\" shows"),
+            Remedy::advice(advice),
             Remedy::command("Or accept the risk", format!("lxc config set {key}=false")),
         ];
         Finding::new(Code::BackupMissing, "No instance has a backup").with(remedies)

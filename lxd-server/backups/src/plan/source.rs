@@ -158,7 +158,9 @@ pub(super) fn choose(
         let seen = sighting(newest);
         let name = label(&seen.object);
         let Some(last) = database.follow(seen) else {
-            notes.push(format!("Left out {name}: It was deleted after its last backup"));
+            notes.push(format!(
+                "Left out {name}: It was deleted after its last backup, or removed with its member"
+            ));
             continue;
         };
 

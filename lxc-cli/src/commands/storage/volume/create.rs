@@ -21,7 +21,7 @@ pub(crate) struct Arguments {
     /// Cluster member to create the volume on
     #[arg(long, value_name = "member")]
     target: Option<String>,
-    /// Content type; instances can only use `filesystem`
+    /// Content type; containers can only use `filesystem`
     #[arg(long = "type", value_name = "type", default_value = FILESYSTEM)]
     kind: String,
 }

@@ -26,7 +26,7 @@ fn a_later_database_renames_and_deletes_objects() {
         (&json!("web"), &json!("www"))
     );
     let expected = [
-        "Left out instance gone: It was deleted after its last backup",
+        "Left out instance gone: It was deleted after its last backup, or removed with its member",
         "Left out instance unsaved: It has no backup",
     ];
     assert_eq!(notes(&plan), expected);
