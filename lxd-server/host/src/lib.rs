@@ -1,28 +1,13 @@
-//! The host: storage, images, networks, programs and facts. Takes and returns plain values.
+//! The instances of a host, and one entrance to the crates below, which compile in parallel. All of them take and return
+//! plain values.
 
-pub mod allowance;
-mod attributes;
-pub mod disk;
-pub mod dns;
-pub mod export;
-pub mod facts;
-pub mod gzip;
-pub mod image;
 pub mod instance;
-pub mod kernel;
-pub mod lego;
-pub mod lxd_directory;
-pub mod movable_directory;
-pub mod network;
-pub mod notify;
-pub mod oidc;
-pub mod path;
-pub mod power;
-pub mod programs;
-pub mod resources;
-pub mod restic;
-pub mod selftest;
-pub mod storage;
-mod tar;
 #[cfg(test)]
 mod tests;
+
+pub use host_data::{allowance, export, gzip, image, restic, storage};
+pub use host_network as network;
+pub use host_services::{dns, lego, notify, oidc, selftest};
+pub use host_system::{
+    disk, facts, https, kernel, lxd_directory, movable_directory, path, power, programs, resources,
+};

@@ -126,8 +126,8 @@ fn filtered(config: Map) -> Instance {
 
 fn rules(instance: &Instance) -> Result<String, String> {
     instance.leases().map_err(|error| error.to_string())?;
-    let script = instance.rules().map_err(|error| error.to_string())?.script(instance.id);
-    script.text().map(str::to_owned).map_err(|error| error.to_string())
+    let rules = instance.rules().map_err(|error| error.to_string())?;
+    rules.text(instance.id).map_err(|error| error.to_string())
 }
 
 /// Reads a configuration like liblxc.

@@ -3,7 +3,7 @@
 use crate::error::{Error, ErrorContext, Result};
 use crate::tls::Chain;
 use futures::future::BoxFuture;
-use host::image::download::{parse_proxies, parse_roots, root_cause};
+use host::https::{parse_proxies, parse_roots, root_cause};
 use http_body_util::Limited;
 use instant_acme::{
     AuthorizationHandle, AuthorizationStatus, BodyWrapper, BytesResponse, ChallengeType,

@@ -10,9 +10,12 @@ use std::path::{Path, PathBuf};
 use shared_api::config::{Usage, tables, volume};
 
 /// The folders of the daemon that use configurations.
-const DAEMON: [&str; 8] = [
+const DAEMON: [&str; 11] = [
     "backups/src",
     "control/src",
+    "host/data/src",
+    "host/network/src",
+    "host/services/src",
     "host/src",
     "member/src/peers",
     "reports/src",

@@ -16,9 +16,9 @@ const TRANSLATORS: [&str; 6] = [
     // The resolver of the standard library.
     "lxd-server/member/src/peers/connect_error.rs",
     // The programs of storage drivers.
-    "lxd-server/host/src/storage/",
+    "lxd-server/host/data/src/storage/",
     // The program of off-site backups.
-    "lxd-server/host/src/restic/messages.rs",
+    "lxd-server/host/data/src/restic/messages.rs",
     // Only avoids printing the same prefix twice.
     "lxd-server/commands/src/init/apply.rs",
     // Compares messages in SQL.
@@ -60,5 +60,10 @@ fn errors_recognised_by_their_text_are_rejected() {
     check(texts, "lxc-cli/src/x.rs", "error.to_string().contains(\"not found\")\n", 1);
     check(texts, "lxc-cli/src/x.rs", "Some(Err(reason)) if reason == \"not found\" => {}\n", 1);
     check(texts, app, "Err(error) if error.reason == Some(Reason::AlreadyRunning) => {}\n", 0);
-    check(texts, "lxd-server/host/src/storage/zfs.rs", "failed.stderr.contains(\"busy\")\n", 0);
+    check(
+        texts,
+        "lxd-server/host/data/src/storage/zfs.rs",
+        "failed.stderr.contains(\"busy\")\n",
+        0,
+    );
 }

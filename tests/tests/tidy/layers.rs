@@ -40,10 +40,11 @@ const CRATES: &[(&str, &[&str])] = &[
             "lxd-server/src/",
             "lxd-server/commands/",
             "lxd-server/member/",
-            "lxd-server/host/src/image/download.rs",
-            "lxd-server/host/src/image/reach.rs",
-            "lxd-server/host/src/notify/",
-            "lxd-server/host/src/oidc.rs",
+            "lxd-server/host/data/src/image/download.rs",
+            "lxd-server/host/data/src/image/reach.rs",
+            "lxd-server/host/services/src/notify/",
+            "lxd-server/host/services/src/oidc.rs",
+            "lxd-server/host/system/src/https.rs",
             "lxd-server/oci/",
             "tests/",
         ],
@@ -75,7 +76,7 @@ const CALLS: &[(&str, &[&str], &str)] = &[
     (
         "Command::new(",
         &[
-            "lxd-server/host/src/programs.rs",
+            "lxd-server/host/system/src/programs.rs",
             "lxd-server/containers/src/apparmor.rs",
             "lxd-server/containers/src/enter.rs",
             "lxd-server/containers/src/init/mod.rs",
@@ -212,10 +213,10 @@ fn forbidden_imports_and_calls_are_rejected() {
     check(crates, "lxd-server/replicated-sqlite/src/log.rs", "use openraft::Raft;\n", 0);
     check(crates, "lxc-cli/src/lib.rs", "use lxd_server::daemon;\n", 1);
     check(crates, "shared-api/src/size.rs", "use std::{fmt, fs::File};\n", 1);
-    check(calls, "lxd-server/host/src/network/bridge.rs", "    Command::new(\"ip\")\n", 1);
+    check(calls, "lxd-server/host/network/src/bridge.rs", "    Command::new(\"ip\")\n", 1);
     check(calls, "lxd-server/src/api/x.rs", "    ctx.events.lifecycle_in(\n", 1);
     check(calls, "lxd-server/control/src/x.rs", "    ctx.events.lifecycle(\n", 0);
-    check(calls, "lxd-server/host/src/programs.rs", "    Command::new(\"ip\")\n", 0);
+    check(calls, "lxd-server/host/system/src/programs.rs", "    Command::new(\"ip\")\n", 0);
     check(crates, "lxd-server/workloads/src/x.rs", "use containers::Container;\n", 1);
     check(calls, "lxd-server/workloads/src/x.rs", "    Liblxc::new(&ctx.dir)\n", 1);
     check(calls, "lxd-server/workloads/src/x.rs", "    Timestamp::now()\n", 1);

@@ -66,6 +66,6 @@ fn names_of_drivers_are_rejected_in_use_cases() {
     assert_eq!(count(app, "if network.kind == \"ovn\" {\n"), 1);
     assert_eq!(count(app, "ovn::apply(ctx).await?;\n"), 0);
     assert_eq!(count(app, "let name = nic::bridge(device); // \"zfs\"\n"), 0);
-    assert_eq!(count("lxd-server/host/src/storage/driver.rs", "\"zfs\" => {}\n"), 0);
+    assert_eq!(count("lxd-server/host/data/src/storage/driver.rs", "\"zfs\" => {}\n"), 0);
     assert_eq!(drivers(&[]).len(), TABLES.len());
 }

@@ -14,12 +14,12 @@ const WRITERS: &[(&[&str], &[&str], &str)] = &[
     ),
     (
         &["Program::new(\"nft\")", ".with_checked_text("],
-        &["host/src/network/nft.rs"],
+        &["host/network/src/nft.rs"],
         "nft only receives scripts from nft!",
     ),
     (
         &["\"--dhcp-", "\"--interface", "\"--listen-address"],
-        &["host/src/network/dnsmasq_syntax.rs"],
+        &["host/network/src/dnsmasq_syntax.rs"],
         "arguments of dnsmasq are built in dnsmasq_syntax.rs",
     ),
     (
@@ -31,7 +31,7 @@ const WRITERS: &[(&[&str], &[&str], &str)] = &[
             "lxd-server/commands/src/lib.rs",
             "lxd-server/src/logging.rs",
             // Helpers write to the daemon.
-            "lxd-server/host/src/gzip.rs",
+            "lxd-server/host/data/src/gzip.rs",
             "lxd-server/host/src/instance/render.rs",
             "lxd-server/oci/src/layer/mod.rs",
             "lxd-server/containers/",
@@ -51,7 +51,7 @@ const WRITERS: &[(&[&str], &[&str], &str)] = &[
 const PARSERS: [&str; 4] = ["from_str", "from_slice", "from_reader", "Deserializer"];
 
 /// The file of the host that turns names of objects into paths.
-const NAMED_PATHS: &str = "lxd-server/host/src/storage/volumes/mod.rs";
+const NAMED_PATHS: &str = "lxd-server/host/data/src/storage/volumes/mod.rs";
 
 /// Rejects code that violates [`WRITERS`].
 pub(crate) fn writers(files: &[File]) -> Vec<String> {
@@ -106,7 +106,7 @@ fn other_writers_and_parsers_are_rejected() {
     let app = "lxd-server/workloads/src/x.rs";
     check(writers, app, "raw += &format!(\"lxc.sysctl.{key} = {value}\");\n", 1);
     check(writers, app, "Program::new(\"nft\").stdin(rules)\n", 1);
-    check(writers, "lxd-server/host/src/network/nft.rs", "Program::new(\"nft\")\n", 0);
+    check(writers, "lxd-server/host/network/src/nft.rs", "Program::new(\"nft\")\n", 0);
     check(writers, "lxc-cli/src/commands/x.rs", "write!(io::stdout(), \"{name}\")\n", 1);
     check(yaml, app, "let value = serde_yaml::from_str::<Value>(text);\n", 1);
     check(yaml, app, "use serde_yaml::{Value, from_slice};\n", 1);

@@ -65,12 +65,6 @@ impl HostNames {
     }
 }
 
-/// Returns whether a name has the form that an interface without `host_name` gets on the host.
-pub fn is_generated_host_name(name: &str) -> bool {
-    name.strip_prefix("veth")
-        .is_some_and(|hash| hash.len() == 8 && hash.bytes().all(|byte| byte.is_ascii_hexdigit()))
-}
-
 /// Returns the error for a device whose name on the host belongs to another interface.
 pub(super) fn taken(device: &str, name: &str) -> Error {
     devices::failed(device, &format!("Interface \"{name}\" already exists on the host"))

@@ -7,15 +7,12 @@ use shared_api::config::device::get;
 use shared_api::config::{Effective, Map, idmap, setting};
 use std::fs;
 use std::io::{self, ErrorKind};
-use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-use crate::storage::volumes::flagged::while_all_lifted;
+use crate::storage::volumes::owners::{self, shift};
 
 /// The range if `/etc/subuid` has none for root, as in LXD.
 const DEFAULT: (u32, u32) = (1_000_000, 1_000_000_000);
-/// Ranges of containers begin above the ids of the host's own users.
-const IDS_OF_HOST: u32 = 65536;
 
 /// The number of ids of a container whose ids are exclusive.
 pub(super) const ISOLATED_IDS: u32 = 65536;
@@ -36,7 +33,7 @@ pub(super) fn choose(root: &Path, container: &Container, config: &Map) -> io::Re
             let text = "The owners of its files must be changed, which security.protection.shift does not allow";
             return Err(io::Error::new(ErrorKind::PermissionDenied, text));
         }
-        while_all_lifted(root, || containers::shift(root, current, wanted))?;
+        owners::change(root, current, wanted)?;
         // A power failure must not leave owners of both kinds.
         rustix::fs::syncfs(fs::File::open(root)?)?;
     }
@@ -166,24 +163,6 @@ fn reserve(container: &Container, count: u32, all: (u32, u32)) -> io::Result<(u3
     fs::create_dir_all(own)?;
     fs::write(own.join(RESERVED), format!("{base} {count}"))?;
     Ok((base, count))
-}
-
-/// Gives the files of a new container the ids that they have inside, if the mount can translate them. Otherwise its
-/// first start would do that, and a crash could leave owners of both kinds.
-pub(crate) fn unshift(root: &Path) -> io::Result<()> {
-    match shift(root)? {
-        first if first != 0 && containers::supports_idmap(root) => {
-            while_all_lifted(root, || containers::shift(root, first, 0))
-        }
-        _ => Ok(()),
-    }
-}
-
-/// Returns the difference between the ids of files on disk and those in the container.
-pub(super) fn shift(root: &Path) -> io::Result<u32> {
-    // The root directory belongs to the container's root, unless the container has given it to another of its users.
-    let owner = fs::metadata(root)?.uid();
-    Ok(if owner < IDS_OF_HOST { 0 } else { owner })
 }
 
 /// Returns the owners of files on disk as LXD describes them in `volatile.last_state.idmap`.

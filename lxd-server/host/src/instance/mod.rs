@@ -39,8 +39,6 @@ pub use containers::{
     Statistics, Usage, UsbEvents, container_of_peer, interface_index, no_apparmor,
 };
 pub use files::{Session, Sftp};
-pub use host_names::is_generated_host_name;
-pub(super) use ids::unshift;
 pub use liblxc::Liblxc;
 pub use machine::{Freeze, Hypervisor, Machine};
 pub use machines::spec::{Blueprint, Size as MachineSize};

@@ -9,6 +9,7 @@ use containers::{Assembly, Container, FileTree};
 use shared_api::config::device::get;
 
 use super::{Error, Instance, devices, ids, shared_paths};
+use crate::storage::volumes::owners;
 
 /// The directories that the start of a container covers, and in which the root file system needs no mount points.
 const COVERED: [&str; 3] = ["/dev", "/proc", "/sys"];
@@ -16,7 +17,7 @@ const COVERED: [&str; 3] = ["/dev", "/proc", "/sys"];
 /// Returns the root file system in a volume.
 pub(super) fn root(volume: &Path) -> io::Result<FileTree> {
     let root = volume.join("rootfs");
-    Ok(FileTree::Stopped { shift: ids::shift(&root)?, identity: identity(&root)?, root })
+    Ok(FileTree::Stopped { shift: owners::shift(&root)?, identity: identity(&root)?, root })
 }
 
 /// Returns the root file system of an instance with its disks, or `None` if it has none.

@@ -1,6 +1,6 @@
 //! The meaning of unsuccessful responses.
 
-use host::image::download::root_cause;
+use host::https::root_cause;
 use reqwest::header::RETRY_AFTER;
 use reqwest::{Response, StatusCode};
 use serde::Deserialize;

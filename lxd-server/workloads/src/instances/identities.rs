@@ -3,7 +3,7 @@
 use super::addresses::Recipient;
 use super::create::Draft;
 use base::id::{InstanceId, ProjectId};
-use host::instance::is_generated_host_name;
+use host::network::is_generated_host_name;
 use lxd_member::access::{Action, Caller, Entity};
 use lxd_member::context::Context;
 use lxd_member::db::Tx;

@@ -16,7 +16,7 @@ pub use trusted_proxies::TrustedProxies;
 use super::trust::hasher;
 use crate::cluster::shared;
 use crate::{cluster, domain_certificate};
-use host::image::download::parse_roots;
+use host::https::parse_roots;
 use lxd_member::access::Caller;
 use lxd_member::context::Context;
 use lxd_member::db::tables::{auth_tokens, config, members};

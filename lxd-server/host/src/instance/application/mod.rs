@@ -11,7 +11,6 @@ use std::io::{ErrorKind, Result};
 use std::path::Path;
 
 pub use containers::application::FixedAddress;
-use shared_api::instances::application::DEFAULTS_FILE;
 
 pub use self::check::Check;
 pub use self::defaults::Defaults;
@@ -19,14 +18,7 @@ pub(super) use self::launch::complete;
 pub use self::launch::{FIXED_ADDRESS, exists};
 pub use self::rebuild::keep_data;
 use super::metadata;
-
-/// The file with the exit code of a program that has ended without a request.
-const EXIT_CODE: &str = "oci-exit-code";
-/// The file that lists the `Volumes` of earlier images.
-const FORMER_VOLUMES: &str = "oci-volumes.json";
-
-/// The files that an application can have beside `rootfs`.
-pub(crate) const FILES: [&str; 3] = [DEFAULTS_FILE, EXIT_CODE, FORMER_VOLUMES];
+use crate::image::EXIT_CODE;
 
 /// Returns whether the application with this volume has ended with exit code 0 since its last start or rebuild.
 pub fn has_completed(volume: &Path) -> bool {

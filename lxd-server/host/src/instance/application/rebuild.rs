@@ -6,9 +6,11 @@ use std::path::{Component, Path, PathBuf};
 
 use tokio::task::spawn_blocking;
 
-use super::{Defaults, FORMER_VOLUMES};
-use crate::instance::{Error, ids, metadata};
+use super::Defaults;
+use crate::image::FORMER_VOLUMES;
+use crate::instance::{Error, metadata};
 use crate::storage::volumes::carry::{Carried, Route};
+use crate::storage::volumes::owners;
 
 /// Copies the directories that any image of a stopped application has declared as `Volumes` from its volume into the
 /// unfinished volume `new`. Returns whether `new` has changed.
@@ -89,6 +91,6 @@ fn carry(
              to discard it, delete the instance"
         )));
     }
-    let shift = ids::shift(old).map_err(failed)?;
+    let shift = owners::shift(old).map_err(failed)?;
     data.copy(new, shift, done).map_err(failed)
 }

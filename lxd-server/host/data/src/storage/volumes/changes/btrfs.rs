@@ -1,0 +1,41 @@
+//! The changes between two read-only subvolumes, as btrfs itself reports them.
+
+use std::path::Path;
+
+use tokio::io::{AsyncRead, AsyncWrite};
+
+use crate::storage::Error;
+use crate::storage::driver::Kind;
+use crate::storage::volumes::frames::{Reader, Writer};
+use crate::storage::volumes::nested;
+use host_system::programs::Program;
+
+/// Sends a subvolume as one section. The receiver must have received `base` before.
+pub(crate) async fn send(
+    subvolume: &Path,
+    base: Option<&Path>,
+    frames: &mut Writer<impl AsyncWrite + Unpin>,
+) -> Result<(), Error> {
+    require_sendable(subvolume).await?;
+
+    let mut program = Program::worker("btrfs").args(["send", "--quiet"]);
+    if let Some(base) = base {
+        program = program.arg("-p").arg(base);
+    }
+
+    frames.send_output(program.arg(subvolume)).await?;
+    frames.end().await
+}
+
+/// Returns an error if the stream of a subvolume would silently lack a part of it.
+pub(crate) async fn require_sendable(subvolume: &Path) -> Result<(), Error> {
+    nested::unsendable(&Kind::Btrfs, subvolume).await?.map_or(Ok(()), Err)
+}
+
+/// Creates the subvolume of the next section in a folder, with the name that it has at the sender.
+pub(crate) async fn receive(
+    folder: &Path,
+    frames: &mut Reader<impl AsyncRead + Unpin>,
+) -> Result<(), Error> {
+    frames.feed(Program::worker("btrfs").args(["receive", "--quiet"]).arg(folder)).await
+}

@@ -1,0 +1,7 @@
+//! The daemon's side of other services: DNS servers, ACME, notifications, single sign-on and the self-test.
+
+pub mod dns;
+pub mod lego;
+pub mod notify;
+pub mod oidc;
+pub mod selftest;
