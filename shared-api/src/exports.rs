@@ -1,9 +1,6 @@
 //! Backups of instances: `/1.0/instances/{name}/backups…`, and the index in their files.
 
-pub mod foreign;
 mod overrides;
-pub mod ovf;
-pub mod proxmox;
 mod version_2;
 
 pub use overrides::{InvalidOverrides, Overrides};

@@ -9,7 +9,6 @@ pub mod certificates;
 pub mod cluster;
 pub mod config;
 pub mod disks;
-pub mod doctor;
 pub mod domain_certificate;
 pub mod download;
 pub mod encoding;

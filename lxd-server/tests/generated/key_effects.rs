@@ -24,8 +24,7 @@ const DAEMON: [&str; 11] = [
     "workloads/src",
 ];
 /// The files of shared-api with functions that read keys for the daemon.
-const ACCESSORS: [&str; 23] = [
-    "../doctor/mod.rs",
+const ACCESSORS: [&str; 22] = [
     "autorestart.rs",
     "dependencies.rs",
     "dns_aliases.rs",

@@ -215,7 +215,7 @@ pub fn no_quorum(problem: String, guarding: Guarding) -> Finding {
 }
 
 /// Returns the unresolved warning with a code about an object.
-pub(crate) fn open_warning<'a>(all: &'a [Warning], code: Code, url: &str) -> Option<&'a Warning> {
+pub fn open_warning<'a>(all: &'a [Warning], code: Code, url: &str) -> Option<&'a Warning> {
     let mut open = all.iter().filter(|warning| warning.status != Status::Resolved);
     open.find(|warning| warning.entity_url == url && warning.kind == code.title())
 }

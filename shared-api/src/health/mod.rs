@@ -1,7 +1,7 @@
 //! The one model of the cluster's health. The doctor, the status, notifications, metrics and the console only present it.
 //!
 //! A [`Finding`] is a problem with its [`Code`] and its [remedies](Remedy). Findings come from the [`Assessment`] of an
-//! object's protection, from recorded warnings, and from the measurements of the [doctor](crate::doctor). An [`Account`]
+//! object's protection, from recorded warnings, and from the measurements of the doctor. An [`Account`]
 //! joins those that the outage of a member causes to one incident.
 
 mod assessment;
@@ -20,10 +20,10 @@ use crate::storage::Usage;
 pub use assessment::{Answer, Assessment, Circumstances, FailoverState, Level, Survival};
 pub use code::Code;
 pub use finding::{Affected, Finding, TunnelReport};
-pub(crate) use incident::open_warning;
+pub use incident::open_warning;
 pub use incident::{Account, FailedOver, Guarding, Outage, Trouble, no_quorum};
 pub use losses::losses;
-pub(crate) use remedy::in_project;
+pub use remedy::in_project;
 pub use remedy::{Method, Remedy, RemedyRequest};
 
 /// The text between the problem and the commands that solve it, in the message of a warning.

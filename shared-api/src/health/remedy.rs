@@ -68,27 +68,27 @@ impl Remedy {
     }
 
     /// Adds the request that the command sends.
-    pub(crate) fn sends(self, method: Method, url: impl Into<String>, body: Value) -> Self {
+    pub fn sends(self, method: Method, url: impl Into<String>, body: Value) -> Self {
         Self { request: Some(RemedyRequest { method, url: url.into(), body }), ..self }
     }
 
-    pub(crate) fn acknowledge(purpose: &str, uuid: &str) -> Self {
+    pub fn acknowledge(purpose: &str, uuid: &str) -> Self {
         let body = json!({"status": "acknowledged"});
         let remedy = Self::command(purpose, format!("lxc warning acknowledge {uuid}"));
         remedy.sends(Method::Put, paths::warning(uuid), body)
     }
 
-    pub(crate) fn free_database_disk(member: &str) -> Self {
+    pub fn free_database_disk(member: &str) -> Self {
         let purpose = format!("On {member}, find what to delete");
         let disk = format!("$(stat -c %m {DATA_DIRECTORY}/database/)");
         Self::command(purpose, format!("du -xh --max-depth=3 {disk} | sort -h | tail"))
     }
 
-    pub(crate) fn set_clock(member: &str) -> Self {
+    pub fn set_clock(member: &str) -> Self {
         Self::on(member, "timedatectl set-ntp true")
     }
 
-    pub(crate) fn replace_certificate(is_clustered: bool) -> Self {
+    pub fn replace_certificate(is_clustered: bool) -> Self {
         let purpose = "Create a new one, and accept it on the clients";
         if !is_clustered {
             let command = format!("rm {DATA_DIRECTORY}/server.crt && systemctl restart lxd");
@@ -103,17 +103,17 @@ impl Remedy {
         )
     }
 
-    pub(crate) fn check_replicas(name: &str, project: &str) -> Self {
+    pub fn check_replicas(name: &str, project: &str) -> Self {
         let command = format!("lxc protect status {}", in_project(name, project));
         Self::command("Check its replicas", command)
     }
 
-    pub(crate) fn check_backups(project: &str) -> Self {
+    pub fn check_backups(project: &str) -> Self {
         let command = format!("lxc protect status --project {}", shell_word(project));
         Self::command("Check its policy and backups", command)
     }
 
-    pub(crate) fn check_target(name: &str) -> Self {
+    pub fn check_target(name: &str) -> Self {
         Self::command("Check the target", format!("lxc backup target check {}", shell_word(name)))
     }
 }
@@ -127,6 +127,6 @@ impl fmt::Display for Remedy {
 }
 
 /// Returns the arguments of `lxc` for an object of a project.
-pub(crate) fn in_project(name: &str, project: &str) -> String {
+pub fn in_project(name: &str, project: &str) -> String {
     format!("{} --project {}", shell_word(name), shell_word(project))
 }

@@ -1,5 +1,6 @@
 //! The profiles and networks for which the instance of another manager is translated.
 
+use foreign::{Destination, Network};
 use lxd_member::db::Tx;
 use lxd_member::db::tables::objects::{NETWORKS, State};
 use lxd_member::db::tables::profiles;
@@ -8,7 +9,6 @@ use lxd_member::error::Result;
 use lxd_resources::model::policy::Policy;
 use lxd_resources::model::projects::{self, Place};
 use shared_api::exports::Overrides;
-use shared_api::exports::foreign::{Destination, Network};
 
 /// Returns the names of the profiles of the new instance.
 pub(super) fn profiles(overrides: &Overrides) -> Vec<String> {

@@ -29,8 +29,8 @@ use std::fs::File;
 use std::io::{self, BufReader};
 use std::path::{Path, PathBuf};
 
+use ::foreign::InvalidMachine;
 use sha2::{Digest, Sha256};
-use shared_api::exports::foreign::InvalidMachine;
 use shared_api::images::ImageMetadata;
 use shared_api::instances::InstanceKind;
 

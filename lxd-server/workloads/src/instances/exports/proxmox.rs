@@ -2,11 +2,11 @@
 
 use crate::data::foreign::Upload;
 use crate::instances::foreign;
+use ::foreign::proxmox::translate;
 use lxd_member::context::Context;
 use lxd_member::error::{Error, Result};
 use lxd_resources::model::projects::Place;
 use shared_api::config::{Devices, Map};
-use shared_api::exports::proxmox::translate;
 use shared_api::exports::{Config, Overrides};
 use shared_api::instances::{Instance, NEVER};
 use shared_api::operations::StatusCode;

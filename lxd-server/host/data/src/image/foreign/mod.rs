@@ -13,10 +13,10 @@ pub use staging::Staging;
 
 use std::collections::BTreeMap;
 
+use foreign::{Destination, Machine};
+use foreign::{ovf, proxmox};
 use percent_encoding::percent_decode_str;
 use shared_api::disks::ArchiveFormat;
-use shared_api::exports::foreign::{Destination, Machine};
-use shared_api::exports::{ovf, proxmox};
 use tokio::io::AsyncRead;
 
 use super::{Disk, Error};

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::*;
-use crate::exports::foreign::map;
+use crate::map;
 
 /// Translates further lines of an unprivileged container for a default cluster, with overrides for devices.
 fn translated(lines: &str, devices: Value) -> Translation {

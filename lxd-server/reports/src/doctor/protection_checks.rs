@@ -1,11 +1,11 @@
 //! The findings about replicas and backups, from the assessments of the server.
 
 use super::Facts;
-use crate::backups::Kind;
-use crate::config::setting;
-use crate::health::{Code, Finding, Remedy, open_warning};
-use crate::protection::Protection;
-use crate::warnings::Status;
+use shared_api::backups::Kind;
+use shared_api::config::setting;
+use shared_api::health::{Code, Finding, Remedy, open_warning};
+use shared_api::protection::Protection;
+use shared_api::warnings::Status;
 
 /// Returns the problems of all instances and volumes, and of the backups of the database.
 pub(super) fn check(facts: &Facts) -> Vec<Finding> {

@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 
-use super::{Facts, members, protection};
-use crate::config::project::{NETWORKS, has};
-use crate::health::{self, Account, Code, Finding, Outage, Remedy, in_project};
-use crate::instances::identity;
-use crate::paths;
-use crate::projects::DEFAULT;
-use crate::warnings::{Severity, Status, Warning};
+use super::{Facts, member_checks, protection_checks};
+use shared_api::config::project::{NETWORKS, has};
+use shared_api::health::{self, Account, Code, Finding, Outage, Remedy, in_project};
+use shared_api::instances::identity;
+use shared_api::paths;
+use shared_api::projects::DEFAULT;
+use shared_api::warnings::{Severity, Status, Warning};
 
 /// The warnings that the doctor ignores, because it measures their conditions itself.
 const MEASURED: [Code; 7] = [
@@ -24,10 +24,10 @@ const MEASURED: [Code; 7] = [
 ];
 
 /// Returns all problems, the most important ones first. The effects of an outage are part of its finding.
-pub fn check(facts: &Facts, now: Timestamp) -> Vec<Finding> {
-    let majority = members::majority(facts);
+pub(super) fn check(facts: &Facts, now: Timestamp) -> Vec<Finding> {
+    let majority = member_checks::majority(facts);
     let outages =
-        Vec::from_iter(facts.members.iter().filter_map(|one| members::outage(facts, one)));
+        Vec::from_iter(facts.members.iter().filter_map(|one| member_checks::outage(facts, one)));
     let evacuated = facts.members.iter().filter(|member| member.status == "Evacuated");
     let account = Account {
         protection: facts.protection.iter().collect(),
@@ -49,7 +49,7 @@ pub fn check(facts: &Facts, now: Timestamp) -> Vec<Finding> {
 }
 
 /// Reports the tunnels that were not measured although all members respond. A silent member has its own finding.
-pub fn unchecked(facts: &Facts) -> Vec<Finding> {
+pub(super) fn unchecked(facts: &Facts) -> Vec<Finding> {
     if facts.states.values().any(Result::is_err) {
         return Vec::new();
     }
@@ -66,18 +66,19 @@ fn without_outages(facts: &Facts, account: &Account<'_>, outages: &[Outage]) -> 
     let is_up = |name: &&str| outages.iter().all(|outage| outage.member != *name);
     let names = || facts.members.iter().map(|member| member.server_name.as_str());
 
-    let mut findings =
-        Vec::from_iter(names().filter(is_up).filter_map(|name| members::condition(facts, name)));
-    findings.extend(facts.members.iter().filter_map(members::evacuated));
-    findings.extend(members::connections(facts));
+    let mut findings = Vec::from_iter(
+        names().filter(is_up).filter_map(|name| member_checks::condition(facts, name)),
+    );
+    findings.extend(facts.members.iter().filter_map(member_checks::evacuated));
+    findings.extend(member_checks::connections(facts));
     findings.extend_from_slice(&facts.tunnels.findings);
-    findings.extend(members::replication(facts));
-    findings.extend(members::clocks(facts));
-    findings.extend(members::versions(facts));
+    findings.extend(member_checks::replication(facts));
+    findings.extend(member_checks::clocks(facts));
+    findings.extend(member_checks::versions(facts));
     findings.extend(expiry(facts, account.now));
-    findings.extend(names().flat_map(|name| members::tasks(facts, name)));
+    findings.extend(names().flat_map(|name| member_checks::tasks(facts, name)));
     findings.extend(duplicates(facts));
-    findings.extend(protection::check(facts));
+    findings.extend(protection_checks::check(facts));
 
     let failovers = account.failovers().into_iter().filter(|(former, _)| is_up(former));
     findings.extend(failovers.map(|(former, moved)| account.aftermath(former, &moved)));

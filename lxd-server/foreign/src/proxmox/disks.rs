@@ -2,7 +2,7 @@
 
 use super::NoRootDisk;
 use super::syntax::{Settings, scale};
-use crate::exports::foreign::{Destination, Translation};
+use crate::{Destination, Translation};
 
 /// Options that only describe the former storage.
 const OF_STORAGE: &[&str] = &["acl", "replicate", "shared", "volume"];

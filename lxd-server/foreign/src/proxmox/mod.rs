@@ -10,7 +10,7 @@ mod syntax;
 
 pub use machine::translate_machine;
 
-use super::foreign::{Destination, Translation};
+use crate::{Destination, Translation};
 use syntax::Settings;
 
 /// The error for a file that does not describe a container.

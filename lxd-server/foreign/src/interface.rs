@@ -1,9 +1,9 @@
 //! The choice of a network for an interface of another manager, and of the options that this network supports.
 
 use super::{Destination, Network, Translation, map};
-use crate::config::device::{self, get};
-use crate::config::{Devices, Map, effect, nic, usable};
-use crate::instances::InstanceKind;
+use shared_api::config::device::{self, get};
+use shared_api::config::{Devices, Map, effect, nic, usable};
+use shared_api::instances::InstanceKind;
 
 /// An interface of the former instance.
 pub(crate) struct Former<'a> {

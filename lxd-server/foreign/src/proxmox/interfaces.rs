@@ -3,11 +3,11 @@
 use ipnet::IpNet;
 
 use super::syntax::{Settings, scale};
-use crate::config::device::get;
-use crate::config::nic;
-use crate::exports::foreign::interface::{Former, Interface};
-use crate::exports::foreign::{Destination, Translation};
-use crate::instances::InstanceKind;
+use crate::interface::{Former, Interface};
+use crate::{Destination, Translation};
+use shared_api::config::device::get;
+use shared_api::config::nic;
+use shared_api::instances::InstanceKind;
 
 /// The names for a family of addresses, here and in the options of Proxmox.
 struct Family {

@@ -1,8 +1,16 @@
-//! Collects the facts for the checks of the doctor.
+//! `/1.0/cluster/doctor`, which collects facts from all members and checks them.
+
+mod checks;
+mod facts;
+mod member_checks;
+mod protection_checks;
+#[cfg(test)]
+mod tests;
 
 use crate::warnings;
 use base::id::MemberId;
 use base::{clock, limits};
+use facts::{Facts, Instance, Observed};
 use futures::future::join_all;
 use lxd_control::{cluster, protection};
 use lxd_member::access::Caller;
@@ -15,7 +23,6 @@ use lxd_resources::model::expand::{self, Expanded};
 use lxd_resources::networks::probe;
 use lxd_workloads::projects;
 use shared_api::cluster::MemberState;
-use shared_api::doctor::{self, Facts, Instance, Observed};
 use shared_api::health::{Finding, TunnelReport};
 use shared_api::paths;
 use std::collections::BTreeMap;
@@ -37,8 +44,8 @@ pub async fn findings(ctx: &Context, who: &Caller) -> Result<Vec<Finding>> {
     }
 
     let facts = facts?;
-    let mut findings = doctor::check(&facts, clock::now());
-    findings.extend(doctor::unchecked(&facts));
+    let mut findings = checks::check(&facts, clock::now());
+    findings.extend(checks::unchecked(&facts));
     Ok(findings)
 }
 
@@ -92,7 +99,7 @@ async fn collect(ctx: &Context, who: &Caller) -> Result<Facts> {
         instances: ctx.db.read(all_instances).await?,
         projects: projects::list(&ctx.db).await?,
         protection: protection?,
-        expects_backups: doctor::expects_backups(&ctx.db.read(config::all).await?),
+        expects_backups: facts::expects_backups(&ctx.db.read(config::all).await?),
         tunnels: tunnels?,
         certificate_end: ctx.tls.public().expires_at(),
     })

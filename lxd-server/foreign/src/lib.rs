@@ -1,14 +1,16 @@
-//! The common parts of translating the instances of other managers.
+//! Translates the instances of other managers, without I/O.
 
-pub(super) mod interface;
-pub(super) mod machine;
+mod interface;
+mod machine;
+pub mod ovf;
+pub mod proxmox;
 
 pub use machine::{Disk, InvalidMachine, Machine};
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::Overrides;
-use crate::config::{Devices, Map, device, instance, usable};
+use shared_api::config::{Devices, Map, device, instance, usable};
+use shared_api::exports::Overrides;
 
 /// The place of the new instance.
 #[derive(Clone, Debug, Default)]
@@ -40,12 +42,12 @@ pub struct Translation {
     /// Warnings for the client.
     pub notes: Vec<String>,
     /// The names of the settings that have no equivalent, or an unusable value.
-    pub(super) dropped: BTreeSet<String>,
+    pub(crate) dropped: BTreeSet<String>,
 }
 
 impl Translation {
     /// Sets a key, or returns `None` if the value is unusable.
-    pub(super) fn set(&mut self, key: &str, value: &str) -> Option<()> {
+    pub(crate) fn set(&mut self, key: &str, value: &str) -> Option<()> {
         let single = map([(key, value)]);
         instance::validate(&single).ok()?;
         usable::check_keys(&single).ok()?;
@@ -55,7 +57,7 @@ impl Translation {
     }
 
     /// Adds the root disk of the profiles with further options, and returns its name.
-    pub(super) fn add_root(&mut self, options: Map, to: &Destination) -> String {
+    pub(crate) fn add_root(&mut self, options: Map, to: &Destination) -> String {
         let bare = map([("type", "disk"), ("path", "/")]);
         let (name, inherited) = device::root(&to.inherited).unwrap_or(("root", &bare));
 
@@ -65,7 +67,7 @@ impl Translation {
     }
 
     /// Adds a warning that lists the dropped settings after a heading.
-    pub(super) fn report_dropped(&mut self, heading: &str) {
+    pub(crate) fn report_dropped(&mut self, heading: &str) {
         if !self.dropped.is_empty() {
             let names = Vec::from_iter(self.dropped.iter().map(String::as_str)).join(", ");
             self.notes.push(format!("{heading}: {names}"));
@@ -73,14 +75,14 @@ impl Translation {
     }
 }
 
-pub(super) fn map<const N: usize>(pairs: [(&str, &str); N]) -> Map {
+pub(crate) fn map<const N: usize>(pairs: [(&str, &str); N]) -> Map {
     Map::from(pairs.map(|(key, value)| (key.to_owned(), value.to_owned())))
 }
 
 #[cfg(test)]
 impl Destination {
     /// Returns a default cluster with the further network `vmbr7`, and overrides for devices.
-    pub(super) fn example(devices: serde_json::Value) -> Self {
+    pub(crate) fn example(devices: serde_json::Value) -> Self {
         let root = map([("type", "disk"), ("path", "/"), ("pool", "local")]);
         let nic = map([("type", "nic"), ("network", "lxdbr0")]);
         let network = |kind: &str, config| Network { kind: kind.to_owned(), config };

@@ -137,7 +137,7 @@ fn descriptors_that_windows_has_saved_give_the_same_machine() {
     let utf16 = marked.replace("UTF-8", "UTF-16");
 
     for file in [marked.into_bytes(), utf16.encode_utf16().flat_map(u16::to_le_bytes).collect()] {
-        let machine = translated(&crate::text::decode(&file).unwrap()).unwrap();
+        let machine = translated(&shared_api::text::decode(&file).unwrap()).unwrap();
         assert_eq!(Ok(machine), translated(&of_vmware()));
     }
 }

@@ -1,25 +1,18 @@
-//! The checks of `/1.0/cluster/doctor`, whose findings `lxc cluster doctor` prints.
-
-mod checks;
-mod members;
-mod protection;
-#[cfg(test)]
-mod tests;
+//! The facts about a cluster that the doctor checks.
 
 use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 
-use crate::cluster::{Member, MemberState};
-use crate::config::{Devices, Effective, Map, setting};
-use crate::health::TunnelReport;
-use crate::projects::Project;
-use crate::protection::Protection;
-use crate::warnings::Warning;
-pub use checks::{check, unchecked};
+use shared_api::cluster::{Member, MemberState};
+use shared_api::config::{Devices, Effective, Map, setting};
+use shared_api::health::TunnelReport;
+use shared_api::projects::Project;
+use shared_api::protection::Protection;
+use shared_api::warnings::Warning;
 
 /// The facts that are checked.
-pub struct Facts {
+pub(super) struct Facts {
     /// The members, of which a standalone server has none.
     pub members: Vec<Member>,
     /// The state of each member by name, or the error of the request.
@@ -37,7 +30,7 @@ pub struct Facts {
 
 /// The part of an instance that is needed.
 #[derive(Default)]
-pub struct Instance {
+pub(super) struct Instance {
     pub name: String,
     pub project: String,
     pub location: String,
@@ -46,7 +39,7 @@ pub struct Instance {
 }
 
 /// The answer of a member.
-pub struct Observed {
+pub(super) struct Observed {
     pub state: MemberState,
     /// Seconds by which the member's clock is ahead of that of this one.
     pub ahead: i64,
@@ -54,20 +47,20 @@ pub struct Observed {
 
 impl Observed {
     /// Returns the observation of a state that has arrived at the time `now`.
-    pub fn new(state: MemberState, now: Timestamp) -> Self {
+    pub(super) fn new(state: MemberState, now: Timestamp) -> Self {
         let ahead = state.health.time.as_second() - now.as_second();
         Self { state, ahead }
     }
 }
 
 /// Returns whether the keys of a server leave the lack of backups to be reported.
-pub fn expects_backups(server: &Map) -> bool {
+pub(super) fn expects_backups(server: &Map) -> bool {
     Effective::server(server).is_on(setting::server::BACKUPS_EXPECTED)
 }
 
 impl Facts {
     /// Returns the state of a member, if it responds.
-    fn observed(&self, name: &str) -> Option<&Observed> {
+    pub(super) fn observed(&self, name: &str) -> Option<&Observed> {
         self.states.get(name)?.as_ref().ok()
     }
 }

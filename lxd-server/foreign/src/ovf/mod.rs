@@ -7,9 +7,9 @@ mod xml;
 
 use std::fmt::Display;
 
-use super::foreign::machine::{FormerNic, Position, System};
-use super::foreign::{Destination, InvalidMachine, Machine, Translation};
-use crate::config::machine::BootMode;
+use crate::machine::{FormerNic, Position, System};
+use crate::{Destination, InvalidMachine, Machine, Translation};
+use shared_api::config::machine::BootMode;
 use xml::{Item, Node};
 
 /// The values of `ResourceType`.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use percent_encoding::percent_decode_str;
 
-use crate::config::parse_bool;
+use shared_api::config::parse_bool;
 
 /// The parts of the file.
 #[derive(Default)]

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use roxmltree::{Document, ParsingOptions};
 
 use super::invalid;
-use crate::exports::foreign::InvalidMachine;
+use crate::InvalidMachine;
 
 /// The elements, texts and comments of a descriptor.
 const NODES_MAX: u32 = 50_000;

@@ -1,13 +1,13 @@
 //! The checks of the members, their connections and their daemons.
 
 use super::Facts;
-use crate::cluster::Member;
-use crate::health::{
+use shared_api::cluster::Member;
+use shared_api::health::{
     self, Code, DISK_MAX, Finding, Guarding, LAG_MAX, Method, Outage, Remedy, Trouble, percent,
 };
-use crate::paths;
-use crate::terminal::shell_word;
-use crate::upgrades::version_numbers;
+use shared_api::paths;
+use shared_api::terminal::shell_word;
+use shared_api::upgrades::version_numbers;
 
 /// Reports a cluster without a majority of its voters.
 pub(super) fn majority(facts: &Facts) -> Option<Finding> {

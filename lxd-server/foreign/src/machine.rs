@@ -6,10 +6,10 @@ use std::collections::BTreeMap;
 
 use super::interface::{Former, Interface};
 use super::{Destination, Translation, map};
-use crate::config::device::get;
-use crate::config::machine::{BOOT_MODE, BootMode, OS};
-use crate::config::{Devices, Map};
-use crate::instances::InstanceKind;
+use shared_api::config::device::get;
+use shared_api::config::machine::{BOOT_MODE, BootMode, OS};
+use shared_api::config::{Devices, Map};
+use shared_api::instances::InstanceKind;
 
 /// The disks, and the NICs, that one import creates.
 const DEVICES_MAX: usize = 64;

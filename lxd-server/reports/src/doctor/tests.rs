@@ -4,13 +4,13 @@ use jiff::{Timestamp, ToSpan};
 
 use super::checks::{check, unchecked};
 use super::{Facts, Observed};
-use crate::backups::Kind;
-use crate::cluster::{Health, Member, MemberState};
-use crate::health::{Assessment, Circumstances, Code, TunnelReport};
-use crate::protection::{Failover, Moment, Protection, Replica};
-use crate::storage::Usage;
-use crate::tasks::TaskStatus;
-use crate::warnings::{Severity, Status, Warning};
+use shared_api::backups::Kind;
+use shared_api::cluster::{Health, Member, MemberState};
+use shared_api::health::{Assessment, Circumstances, Code, TunnelReport};
+use shared_api::protection::{Failover, Moment, Protection, Replica};
+use shared_api::storage::Usage;
+use shared_api::tasks::TaskStatus;
+use shared_api::warnings::{Severity, Status, Warning};
 
 const NOW: Timestamp = Timestamp::constant(1_797_840_000, 0);
 

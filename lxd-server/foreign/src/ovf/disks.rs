@@ -2,8 +2,8 @@
 
 use super::invalid;
 use super::xml::{self, Item, Node};
-use crate::exports::foreign::InvalidMachine;
-use crate::exports::foreign::machine::{Bus, FormerDisk, check_count};
+use crate::InvalidMachine;
+use crate::machine::{Bus, FormerDisk, check_count};
 
 /// Returns whether an item is a disk drive, a storage extent or a logical disk.
 pub(super) fn is_disk(item: &Item<'_>) -> bool {

@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use super::interfaces::take_firewall;
 use super::keys;
 use super::syntax::{self, Settings};
-use crate::config::hardware::NIC_NAMES;
-use crate::config::machine::{BootMode, is_windows};
-use crate::exports::foreign::machine::{Bus, FormerDisk, FormerNic, Position, System};
-use crate::exports::foreign::{Destination, InvalidMachine, Machine, Translation};
-use crate::instances::identity::UUID;
+use crate::machine::{Bus, FormerDisk, FormerNic, Position, System};
+use crate::{Destination, InvalidMachine, Machine, Translation};
+use shared_api::config::hardware::NIC_NAMES;
+use shared_api::config::machine::{BootMode, is_windows};
+use shared_api::instances::identity::UUID;
 
 /// The beginning of a line `#qmdump#map:SETTING:DEVICE:STORAGE:FORMAT:`, which names the data of a disk in the archive.
 const MAP: &str = "#qmdump#map:";

@@ -1,8 +1,8 @@
 //! The settings of Proxmox that become configuration keys.
 
 use super::syntax::{Settings, scale};
-use crate::config::parse_bool;
-use crate::exports::foreign::{Destination, Translation};
+use crate::{Destination, Translation};
+use shared_api::config::parse_bool;
 
 /// The priority for `order=0`. Proxmox starts low numbers first, and instances without a number last.
 const FIRST_PRIORITY: i64 = 10_000;
