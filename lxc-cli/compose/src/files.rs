@@ -34,9 +34,9 @@ pub enum Origin {
 }
 
 /// A receiver of the files of a volume, in a fixed order. The path is that of the export.
-type Visit<'a> = dyn FnMut(&Path, Header, Contents<'_>) -> io::Result<()> + 'a;
+type Visit<'a> = dyn FnMut(&Path, Header, EntryData<'_>) -> io::Result<()> + 'a;
 
-enum Contents<'a> {
+enum EntryData<'a> {
     Bytes(&'a mut dyn Read),
     Link(PathBuf),
 }
@@ -56,8 +56,8 @@ pub fn export(volume: Volume, entries: &[Entry], output: impl Write) -> anyhow::
     archive.append_data(&mut first, "backup/index.yaml", index.as_bytes())?;
 
     walk(entries, &mut |path, mut header, contents| match contents {
-        Contents::Bytes(bytes) => archive.append_data(&mut header, path, bytes),
-        Contents::Link(target) => archive.append_link(&mut header, path, target),
+        EntryData::Bytes(bytes) => archive.append_data(&mut header, path, bytes),
+        EntryData::Link(target) => archive.append_link(&mut header, path, target),
     })?;
     Ok(archive.into_inner()?.flush()?)
 }
@@ -78,8 +78,8 @@ pub(crate) fn digest(salt: &str, entries: &[Entry]) -> anyhow::Result<String> {
         hasher.update(path.as_os_str().as_bytes());
         write!(hasher, "\0{} {}\0", header.mode()? & !GROUP_WRITES, header.size()?)?;
         match contents {
-            Contents::Bytes(bytes) => io::copy(bytes, &mut hasher).map(drop),
-            Contents::Link(target) => hasher.write_all(target.as_os_str().as_bytes()),
+            EntryData::Bytes(bytes) => io::copy(bytes, &mut hasher).map(drop),
+            EntryData::Link(target) => hasher.write_all(target.as_os_str().as_bytes()),
         }
     })?;
     Ok(names::hex(&hasher.finalize()[..6]))
@@ -88,7 +88,7 @@ pub(crate) fn digest(salt: &str, entries: &[Entry]) -> anyhow::Result<String> {
 fn walk(entries: &[Entry], visit: &mut Visit<'_>) -> anyhow::Result<()> {
     if !entries.iter().any(|entry| entry.name.is_empty()) {
         let root = header(EntryType::Directory, 0o755, 0);
-        visit(Path::new(ROOT), root, Contents::Bytes(&mut io::empty()))?;
+        visit(Path::new(ROOT), root, EntryData::Bytes(&mut io::empty()))?;
     }
 
     for Entry { name, origin } in entries {
@@ -102,7 +102,7 @@ fn walk(entries: &[Entry], visit: &mut Visit<'_>) -> anyhow::Result<()> {
                 let mut header = header(EntryType::Regular, *mode, bytes.len() as u64);
                 header.set_uid(*uid);
                 header.set_gid(*gid);
-                visit(&place, header, Contents::Bytes(&mut bytes.as_slice()))?;
+                visit(&place, header, EntryData::Bytes(&mut bytes.as_slice()))?;
             }
         }
     }
@@ -127,20 +127,20 @@ fn visit_file(path: &Path, place: &Path, visit: &mut Visit<'_>) -> io::Result<Ve
         visit(
             place,
             local_header(EntryType::Symlink, &metadata),
-            Contents::Link(fs::read_link(path)?),
+            EntryData::Link(fs::read_link(path)?),
         )?;
     } else if metadata.is_dir() {
         visit(
             place,
             local_header(EntryType::Directory, &metadata),
-            Contents::Bytes(&mut io::empty()),
+            EntryData::Bytes(&mut io::empty()),
         )?;
         for child in fs::read_dir(path)? {
             children.push(child?.file_name().into());
         }
     } else if metadata.is_file() {
         let mut file = File::open(path)?.take(metadata.len());
-        visit(place, local_header(EntryType::Regular, &metadata), Contents::Bytes(&mut file))?;
+        visit(place, local_header(EntryType::Regular, &metadata), EntryData::Bytes(&mut file))?;
         if file.limit() > 0 {
             return Err(io::Error::other("the file has changed meanwhile"));
         }

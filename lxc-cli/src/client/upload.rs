@@ -29,13 +29,13 @@ const REPEATABLE_BYTES_MAX: u64 = 1 << 20;
 pub(crate) struct Upload {
     headers: Vec<(&'static str, String)>,
     kind: String,
-    parts: Vec<Part>,
+    parts: Vec<BodyPiece>,
     /// The bytes of all parts, unless one of them is a stream of unknown size.
     size: Option<u64>,
 }
 
 #[derive(Clone)]
-enum Part {
+enum BodyPiece {
     Data(Vec<u8>),
     File(PathBuf),
     /// The rest of a file that is being received. Attempts to send it share it.
@@ -114,11 +114,11 @@ impl Upload {
     /// Returns whether the body is too large for a repeated request, or can only be read once.
     pub(super) fn is_stream(&self) -> bool {
         self.size.is_none_or(|size| size > REPEATABLE_BYTES_MAX)
-            || self.parts.iter().any(|part| matches!(part, Part::Received(_)))
+            || self.parts.iter().any(|part| matches!(part, BodyPiece::Received(_)))
     }
 
     fn stream(data: BoxStream<'static, io::Result<Bytes>>, size: Option<u64>) -> Self {
-        let parts = vec![Part::Received(Arc::new(Mutex::new(data)))];
+        let parts = vec![BodyPiece::Received(Arc::new(Mutex::new(data)))];
         Self { parts, size, ..Self::new("application/octet-stream".to_owned()) }
     }
 
@@ -129,14 +129,14 @@ impl Upload {
     fn add_data(&mut self, data: impl Into<Vec<u8>>) {
         let data = data.into();
         self.size = self.size.map(|size| size + data.len() as u64);
-        self.parts.push(Part::Data(data));
+        self.parts.push(BodyPiece::Data(data));
     }
 
     fn add_file(&mut self, path: &Path) -> anyhow::Result<()> {
         let metadata = fs::metadata(path).map_err(error::file("open", path))?;
         ensure!(metadata.is_file(), "{} is not a regular file", path.display());
         self.size = self.size.map(|size| size + metadata.len());
-        self.parts.push(Part::File(path.to_owned()));
+        self.parts.push(BodyPiece::File(path.to_owned()));
         Ok(())
     }
 
@@ -152,12 +152,12 @@ impl Upload {
         }
         let sent = progress.counter(self.size.unwrap_or_default());
         let parts = self.parts.clone().into_iter().map(|part| match part {
-            Part::Data(data) => stream::iter([io::Result::Ok(data.into())]).boxed(),
-            Part::File(path) => stream::once(File::open(path))
+            BodyPiece::Data(data) => stream::iter([io::Result::Ok(data.into())]).boxed(),
+            BodyPiece::File(path) => stream::once(File::open(path))
                 .map_ok(|file| ReaderStream::with_capacity(file, CHUNK))
                 .try_flatten()
                 .boxed(),
-            Part::Received(data) => {
+            BodyPiece::Received(data) => {
                 stream::poll_fn(move |task| data.lock().poll_next_unpin(task)).boxed()
             }
         });

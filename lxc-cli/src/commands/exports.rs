@@ -40,7 +40,7 @@ pub(super) struct Format {
 /// A backup that a server is to write.
 pub(super) struct Backup<'a> {
     pub(super) client: &'a Client,
-    pub(super) subject: Subject<'a>,
+    pub(super) subject: Exported<'a>,
     pub(super) has_snapshots: bool,
     /// The value of `--disk-volumes`, or empty.
     pub(super) disk_volumes: &'a str,
@@ -49,7 +49,7 @@ pub(super) struct Backup<'a> {
 
 /// The owner of the files in a backup.
 #[derive(Clone, Copy)]
-pub(super) enum Subject<'a> {
+pub(super) enum Exported<'a> {
     Instance(&'a str),
     Volume { pool: &'a str, name: &'a str, member: Option<&'a str> },
 }
@@ -68,8 +68,8 @@ impl Backup<'_> {
         receive: impl AsyncFnOnce(Response) -> anyhow::Result<()>,
     ) -> anyhow::Result<()> {
         let path = match self.subject {
-            Subject::Instance(name) => paths::instance_export(name),
-            Subject::Volume { pool, name, .. } => paths::storage_volume_export(pool, name),
+            Exported::Instance(name) => paths::instance_export(name),
+            Exported::Volume { pool, name, .. } => paths::storage_volume_export(pool, name),
         };
         let mut query = vec![(COMPRESSION, self.format.compression.as_str())];
         query.extend((!self.has_snapshots).then_some((WITHOUT_SNAPSHOTS, "true")));
@@ -103,7 +103,7 @@ impl Backup<'_> {
         let name = String::new();
         let compression_algorithm = self.format.compression.clone();
         let (backups, mut request) = match self.subject {
-            Subject::Instance(instance) => {
+            Exported::Instance(instance) => {
                 let request = InstanceBackupsPost {
                     name,
                     expires_at,
@@ -115,7 +115,7 @@ impl Backup<'_> {
                 };
                 (paths::instance_backups(instance), json!(request))
             }
-            Subject::Volume { pool, name: volume, .. } => {
+            Exported::Volume { pool, name: volume, .. } => {
                 let request = VolumeBackupsPost {
                     name,
                     expires_at,
@@ -140,7 +140,7 @@ impl Backup<'_> {
     }
 
     fn url<'a>(&'a self, path: &str, mut query: Vec<(&'a str, &'a str)>) -> String {
-        if let Subject::Volume { member, .. } = self.subject {
+        if let Exported::Volume { member, .. } = self.subject {
             query.extend(context::target(member));
         }
         self.client.in_project(path, &query)
@@ -149,8 +149,8 @@ impl Backup<'_> {
     /// Returns the beginning of errors, as in LXD.
     fn action(&self) -> &'static str {
         match self.subject {
-            Subject::Instance(_) => "Create instance backup",
-            Subject::Volume { .. } => "Failed to create storage volume backup",
+            Exported::Instance(_) => "Create instance backup",
+            Exported::Volume { .. } => "Failed to create storage volume backup",
         }
     }
 }

@@ -24,13 +24,13 @@ pub(super) const RULE_FIELDS: &[Key] = &[
 ];
 
 /// A type of object with a configuration.
-pub(super) struct Subject {
+pub(super) struct KeyedType {
     /// The template of its path.
     path: &'static str,
     keys: Vec<Key>,
 }
 
-impl Subject {
+impl KeyedType {
     /// Returns the type of object that a command configures.
     pub(super) fn of(command: &str) -> Option<Self> {
         let noun = command.rsplit_once(' ').map_or(command, |(noun, _)| noun);
@@ -162,15 +162,15 @@ impl Names<'_> {
         keys_of_type(text(&devices[name], "type"))
     }
 
-    fn subject(&self) -> anyhow::Result<Subject> {
+    fn subject(&self) -> anyhow::Result<KeyedType> {
         if self.line.command.starts_with("config ") && self.line.argument("instance").is_none() {
-            return Ok(Subject::new(paths::API, &[config::server::KEYS]));
+            return Ok(KeyedType::new(paths::API, &[config::server::KEYS]));
         }
         let name = self.line.argument("driver");
         if let Some(driver) = config::pool::DRIVERS.iter().find(|one| Some(one.name) == name) {
-            return Ok(Subject::new(paths::STORAGE_POOL, &[config::pool::COMMON, driver.keys]));
+            return Ok(KeyedType::new(paths::STORAGE_POOL, &[config::pool::COMMON, driver.keys]));
         }
-        Subject::of(&self.line.command).context("The command has no configuration keys")
+        KeyedType::of(&self.line.command).context("The command has no configuration keys")
     }
 
     /// Returns the key of a line in the form `set KEY VALUE`.

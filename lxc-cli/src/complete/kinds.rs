@@ -282,7 +282,7 @@ mod tests {
 
     use super::*;
     use crate::cli;
-    use crate::complete::keys::Subject;
+    use crate::complete::keys::KeyedType;
     use crate::complete::line::{Line, full_name, positionals, value_name};
 
     #[test]
@@ -330,7 +330,7 @@ mod tests {
 
     fn is_declared(command: &str, argument: &Arg) -> bool {
         match find(command, argument) {
-            Some(Kind::Key | Kind::Pair | Kind::MemberPair) => Subject::of(command).is_some(),
+            Some(Kind::Key | Kind::Pair | Kind::MemberPair) => KeyedType::of(command).is_some(),
             Some(_) => true,
             None => argument.get_value_parser().possible_values().is_some(),
         }

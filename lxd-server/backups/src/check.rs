@@ -6,7 +6,7 @@ use super::duties::{self, Occasion, Work};
 use super::lineage::Lineage;
 use super::{locks, report};
 use futures::{FutureExt, TryFutureExt};
-use host::restic::{self, Part};
+use host::restic::{self, DataSubset};
 use lxd_member::access::Caller;
 use lxd_member::context::Context;
 use lxd_member::db::new_id;
@@ -19,7 +19,7 @@ use shared_api::operations::Operation;
 
 /// The result of a check.
 pub(super) struct Verdict {
-    part: Part,
+    part: DataSubset,
     pub damage: Option<Damage>,
 }
 
@@ -41,19 +41,19 @@ pub(super) async fn run(
     // Known damage is read first, so that all data is only read once it seems to be repaired.
     let turn = record.damage.as_ref().and_then(|damage| damage.turn).unwrap_or(record.turn);
     let mut part = match occasion.is_scheduled() {
-        true => Part::of_turn(turn, access.settings.check_parts),
-        false => Part::ALL,
+        true => DataSubset::of_turn(turn, access.settings.check_parts),
+        false => DataSubset::ALL,
     };
 
     let mut found = read(ctx, access, part, progress).await?;
-    if found.is_none() && record.damage.is_some() && part != Part::ALL {
-        part = Part::ALL;
+    if found.is_none() && record.damage.is_some() && part != DataSubset::ALL {
+        part = DataSubset::ALL;
         found = read(ctx, access, part, progress).await?;
     }
     let Some(found) = found else { return Ok(Verdict { part, damage: None }) };
 
     report(progress, "Finding the affected backups");
-    let turn = found.packs.first().and_then(|pack| Part::turn_of(pack));
+    let turn = found.packs.first().and_then(|pack| DataSubset::turn_of(pack));
     let mut damage = Damage { files: found.files(), turn, ..Damage::default() };
     if let Err(error) = add_affected(ctx, access, &found, &mut damage).await {
         progress.check_cancelled()?;
@@ -93,7 +93,7 @@ pub(super) async fn observe<T, E>(
 impl Verdict {
     /// Updates the record of the checks.
     pub(super) fn apply(&self, record: &mut Record) {
-        if self.part == Part::ALL {
+        if self.part == DataSubset::ALL {
             record.damage.clone_from(&self.damage);
             return;
         }
@@ -113,7 +113,7 @@ impl Verdict {
 async fn read(
     ctx: &Context,
     access: &Access,
-    part: Part,
+    part: DataSubset,
     progress: &Progress,
 ) -> Result<Option<restic::Damage>> {
     report(progress, "Reading the data");
@@ -180,12 +180,12 @@ mod tests {
     fn intact_parts_rotate_and_do_not_end_known_damage() {
         let mut record = Record { damage: Some(Damage::default()), ..Record::default() };
         for expected in [1, 2, 0, 1] {
-            Verdict { part: Part::of_turn(record.turn, 3), damage: None }.apply(&mut record);
+            Verdict { part: DataSubset::of_turn(record.turn, 3), damage: None }.apply(&mut record);
             assert_eq!(record.turn, expected);
             assert!(record.damage.is_some());
         }
 
-        Verdict { part: Part::ALL, damage: None }.apply(&mut record);
+        Verdict { part: DataSubset::ALL, damage: None }.apply(&mut record);
         assert_eq!(record.damage, None);
     }
 }

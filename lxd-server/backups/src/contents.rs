@@ -44,7 +44,7 @@ pub(super) enum Item {
 }
 
 /// An instance with its volumes, a volume, or the database.
-pub(super) struct Contents {
+pub(super) struct BackupContents {
     pub manifest: Manifest,
     pub mounts: Map,
     /// The id of the project of the instance or volume.
@@ -61,7 +61,7 @@ pub(super) struct Contents {
 }
 
 /// The contents of the backups of one moment: of all instances of a group, or of one other object.
-pub(super) struct Batch(pub Vec<Contents>);
+pub(super) struct Batch(pub Vec<BackupContents>);
 
 /// A batch with the locks under which it was read.
 pub(super) struct LockedBatch {
@@ -149,7 +149,7 @@ impl Batch {
 
         let mut all = Vec::new();
         for item in items {
-            all.push(Contents::read(ctx, item).await?);
+            all.push(BackupContents::read(ctx, item).await?);
         }
         Ok(LockedBatch { locked, batch: Self(all) })
     }
@@ -172,7 +172,7 @@ impl Batch {
     }
 }
 
-impl Contents {
+impl BackupContents {
     /// Describes an object that is locked if it is an instance.
     async fn read(ctx: &Context, item: &Item) -> Result<Self> {
         let mut found = None;

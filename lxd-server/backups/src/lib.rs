@@ -74,9 +74,9 @@ pub async fn owner(
     }
 }
 
-fn volume_of<'a>(who: &'a Caller, subject: &'a Subject) -> volumes::Subject<'a> {
+fn volume_of<'a>(who: &'a Caller, subject: &'a Subject) -> volumes::NamedVolume<'a> {
     let Subject { project, pool, name, .. } = subject;
-    volumes::Subject { who, project, pool, kind: CUSTOM, name }
+    volumes::NamedVolume { who, project, pool, kind: CUSTOM, name }
 }
 
 /// Describes an operation on an object.

@@ -1,10 +1,10 @@
 //! The files of all volumes of a new backup, from one moment.
 
-use super::contents::{Batch, Contents, Source};
+use super::contents::{BackupContents, Batch, Source};
 use base::id::{TemporaryId, VolumeId};
 use host::restic::Tree;
 use host::storage::volumes::pieces::{Layout, Pieces, Versions};
-use host::storage::volumes::{self, Outgoing, Shadow};
+use host::storage::volumes::{self, LiveCopy, Outgoing};
 use lxd_member::context::Context;
 use lxd_member::error::Result;
 use lxd_resources::model::errors::host_error;
@@ -18,15 +18,15 @@ pub(super) type Layouts = BTreeMap<PathBuf, Layout>;
 
 /// The preparations for a view.
 pub(super) struct Capture<'a> {
-    contents: &'a Contents,
-    /// The disks that are stored in pieces, or that have a shadow.
+    contents: &'a BackupContents,
+    /// The disks that are stored in pieces, or that have a live copy.
     disks: BTreeMap<VolumeId, Disk<'a>>,
 }
 
 /// The files of all volumes. Copies among them need no lock.
-pub(super) struct View(Vec<Part>);
+pub(super) struct View(Vec<ViewedVolume>);
 
-struct Part {
+struct ViewedVolume {
     tree: PathBuf,
     files: Files,
     /// The versions of a disk that is stored in pieces.
@@ -36,7 +36,7 @@ struct Part {
 enum Files {
     /// A copy of the driver, or the original files.
     Prepared(Outgoing),
-    Shadow(Shadow),
+    LiveCopy(LiveCopy),
 }
 
 impl<'a> Capture<'a> {
@@ -72,7 +72,7 @@ impl<'a> Capture<'a> {
     /// Does the work that needs no pause. `first_pass` is `None` unless that has already stored the volumes.
     async fn begin(
         ctx: &'a Context,
-        contents: &'a Contents,
+        contents: &'a BackupContents,
         first_pass: Option<&Layouts>,
     ) -> Result<Self> {
         let mut disks = BTreeMap::new();
@@ -83,12 +83,12 @@ impl<'a> Capture<'a> {
                 continue;
             }
 
-            // With pieces, a first pass reads the disk in place, and the shadow only needs space for the later changes.
+            // With pieces, a first pass reads the disk in place, and the live copy only needs space for the later changes.
             let mut disk = Disk::new(ctx, original);
             let reads_in_place = contents.has_pieces && first_pass.is_none();
             if !volumes::copies_consistently(&source.pool) && !reads_in_place {
                 let base = first_pass.and_then(|layouts| layouts.get(&source.tree));
-                disk.add_shadow(base.filter(|_| contents.has_pieces).cloned())?;
+                disk.add_live_copy(base.filter(|_| contents.has_pieces).cloned())?;
             }
             disks.insert(source.id, disk);
         }
@@ -101,7 +101,7 @@ impl<'a> Capture<'a> {
     pub(super) fn is_fixed(&self) -> bool {
         self.contents.sources.iter().all(|source| {
             volumes::copies_consistently(&source.pool)
-                || self.disks.get(&source.id).is_some_and(Disk::has_shadow)
+                || self.disks.get(&source.id).is_some_and(Disk::has_live_copy)
         })
     }
 
@@ -117,24 +117,24 @@ impl<'a> Capture<'a> {
         Ok(view)
     }
 
-    async fn part(&mut self, source: &Source) -> Result<Part> {
-        let mut shadow = None;
+    async fn part(&mut self, source: &Source) -> Result<ViewedVolume> {
+        let mut live_copy = None;
         let mut versions = None;
         if let Some(disk) = self.disks.remove(&source.id) {
             let captured = disk.finish().await?;
-            shadow = captured.shadow;
+            live_copy = captured.live_copy;
             versions = self.contents.has_pieces.then_some(captured.versions);
         }
 
-        let files = match shadow {
-            Some(shadow) => Files::Shadow(shadow),
+        let files = match live_copy {
+            Some(live_copy) => Files::LiveCopy(live_copy),
             None => {
                 let id = TemporaryId::random();
                 let prepared = volumes::prepare(&source.pool, &source.volume, &[None], id).await;
                 Files::Prepared(prepared.map_err(|error| host_error(&error))?)
             }
         };
-        Ok(Part { tree: source.tree.clone(), files, versions })
+        Ok(ViewedVolume { tree: source.tree.clone(), files, versions })
     }
 }
 
@@ -142,10 +142,10 @@ impl View {
     /// Opens the volumes for restic. The trees must be dropped before the view is deleted.
     pub(super) async fn trees(&self) -> Result<Vec<Tree>> {
         let mut trees = Vec::new();
-        for Part { tree, files, versions } in &self.0 {
+        for ViewedVolume { tree, files, versions } in &self.0 {
             let directory = match files {
                 Files::Prepared(prepared) => prepared.directories().remove(0),
-                Files::Shadow(shadow) => shadow.directory().to_owned(),
+                Files::LiveCopy(live_copy) => live_copy.directory().to_owned(),
             };
 
             let disk = match (files, versions.clone()) {
@@ -153,7 +153,9 @@ impl View {
                 (Files::Prepared(_), Some(versions)) => {
                     Some(Pieces::open(&directory, versions).await)
                 }
-                (Files::Shadow(shadow), Some(versions)) => Some(shadow.pieces(versions).await),
+                (Files::LiveCopy(live_copy), Some(versions)) => {
+                    Some(live_copy.pieces(versions).await)
+                }
             };
             let disk = disk.transpose().map_err(|error| host_error(&error))?.map(Arc::new);
             trees.push(Tree { name: tree.clone(), directory, disk });
@@ -165,7 +167,7 @@ impl View {
         for part in self.0 {
             let deleted = match part.files {
                 Files::Prepared(prepared) => prepared.delete().await,
-                Files::Shadow(shadow) => shadow.delete().await,
+                Files::LiveCopy(live_copy) => live_copy.delete().await,
             };
             deleted.map_err(|error| host_error(&error))?;
         }

@@ -1,7 +1,7 @@
 //! Writing the backups of one moment to a repository: one for each instance of a group, or that of a single object.
 //!
 //! A pool without snapshots is read twice: while its instances run, and then only for the changes while they are paused.
-//! The changes of disks are copied to shadows instead, so that machines continue before restic begins.
+//! The changes of disks are copied to live copies instead, so that machines continue before restic begins.
 
 use super::access::Access;
 use super::catalog::{Entry, Position};

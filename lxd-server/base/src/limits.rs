@@ -264,7 +264,7 @@ pub const START_BACKOFF: Backoff = Backoff::from_secs(5, 300);
 /// Time for which an automatic restart is reported, and increases the delay of the next one.
 pub const RESTART_MEMORY: Duration = Duration::from_mins(10);
 /// Time after which an instance that waits for its dependencies is reported as a failed start.
-pub const DEPENDENCY_PATIENCE: Duration = Duration::from_mins(5);
+pub const DEPENDENCY_WAIT: Duration = Duration::from_mins(5);
 /// Longest suspension of automatic failovers.
 pub const SUSPENSION_MAX: Duration = Duration::from_hours(24);
 /// Instances of a lost member that are taken over at the same time.
@@ -276,9 +276,9 @@ pub const RUNNING_BACKUP_DELAY_MAX: Duration = Duration::from_secs(24 * 3600);
 /// Time for which a failed backup or restore test is reported if no schedule repeats it.
 pub const UNSCHEDULED_FAILURE_WARNING: Duration = Duration::from_secs(24 * 3600);
 /// Free space that the copy of a running machine's disk leaves in a pool without snapshots.
-pub const SHADOW_RESERVE_BYTES: u64 = 128 << 20;
+pub const LIVE_COPY_RESERVE_BYTES: u64 = 128 << 20;
 /// Duration of a round of such a copy that is short enough to pause the machine for the next one.
-pub const SHADOW_ROUND_GOAL: Duration = Duration::from_millis(100);
+pub const LIVE_COPY_ROUND_GOAL: Duration = Duration::from_millis(100);
 /// Time for which a snapshot or backup waits until a guest has frozen its file systems.
 pub const GUEST_FREEZE_TIMEOUT: Duration = Duration::from_secs(60);
 /// Time for which a backup pauses the instances of a pool without snapshots.

@@ -15,11 +15,11 @@ const OVERLAP: usize = 256;
 pub struct ConsoleLog {
     directory: PathBuf,
     /// The newest file that was read. It stays open, so that no other file gets its inode.
-    last: Option<Part>,
+    last: Option<OpenFile>,
 }
 
 #[derive(Debug)]
-struct Part {
+struct OpenFile {
     file: File,
     inode: u64,
     /// The position of `seen` in the file.
@@ -52,22 +52,22 @@ impl ConsoleLog {
     }
 
     /// Opens the files of the log, oldest first.
-    fn open(&self) -> Result<Vec<Part>> {
+    fn open(&self) -> Result<Vec<OpenFile>> {
         let [older, newer] = LOGS.map(|name| self.directory.join(name));
         loop {
-            let first = Part::open(&older)?;
-            let second = Part::open(&newer)?;
+            let first = OpenFile::open(&older)?;
+            let second = OpenFile::open(&newer)?;
 
             // A rotation between the two would skip a file.
-            let inode = |part: &Option<Part>| part.as_ref().map(|part| part.inode);
-            if inode(&first) == inode(&Part::open(&older)?) {
+            let inode = |part: &Option<OpenFile>| part.as_ref().map(|part| part.inode);
+            if inode(&first) == inode(&OpenFile::open(&older)?) {
                 return Ok(first.into_iter().chain(second).collect());
             }
         }
     }
 }
 
-impl Part {
+impl OpenFile {
     fn open(path: &Path) -> Result<Option<Self>> {
         let file = match File::open(path) {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),

@@ -35,12 +35,12 @@ pub struct Header {
 pub struct Write<'a> {
     pub disk: u16,
     pub offset: u64,
-    pub contents: Contents<'a>,
+    pub contents: RangeData<'a>,
 }
 
 /// The new contents of a range.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Contents<'a> {
+pub enum RangeData<'a> {
     Data(&'a [u8]),
     /// This number of zeros.
     Zeros(u32),
@@ -95,8 +95,11 @@ impl<'a> Write<'a> {
             let header = Header::take(&mut batch)?;
             let data = batch.split_off(..header.data_bytes()).ok_or(ErrorKind::InvalidData)?;
 
-            let contents =
-                if header.has_data { Contents::Data(data) } else { Contents::Zeros(header.length) };
+            let contents = if header.has_data {
+                RangeData::Data(data)
+            } else {
+                RangeData::Zeros(header.length)
+            };
             all.push(Self { disk: header.disk, offset: header.offset, contents });
         }
         Ok(all)
@@ -106,21 +109,21 @@ impl<'a> Write<'a> {
     pub fn append_to(&self, batch: &mut impl io::Write) -> Result<()> {
         batch.write_all(&self.header().to_bytes())?;
         match self.contents {
-            Contents::Zeros(_) => Ok(()),
-            Contents::Data(data) => batch.write_all(data),
+            RangeData::Zeros(_) => Ok(()),
+            RangeData::Data(data) => batch.write_all(data),
         }
     }
 
     pub fn header(&self) -> Header {
-        let has_data = matches!(self.contents, Contents::Data(_));
+        let has_data = matches!(self.contents, RangeData::Data(_));
         Header { disk: self.disk, offset: self.offset, length: self.length(), has_data }
     }
 
     /// Returns the number of changed bytes.
     pub fn length(&self) -> u32 {
         match self.contents {
-            Contents::Zeros(length) => length,
-            Contents::Data(data) => data.len().try_into().expect("batches are small"),
+            RangeData::Zeros(length) => length,
+            RangeData::Data(data) => data.len().try_into().expect("batches are small"),
         }
     }
 }
@@ -132,8 +135,8 @@ mod tests {
     #[test]
     fn the_stored_format_is_read_and_written() {
         let writes = [
-            Write { disk: 1, offset: 2, contents: Contents::Data(b"abc") },
-            Write { disk: 0, offset: 1 << 40, contents: Contents::Zeros(512) },
+            Write { disk: 1, offset: 2, contents: RangeData::Data(b"abc") },
+            Write { disk: 0, offset: 1 << 40, contents: RangeData::Zeros(512) },
         ];
         let stored = b"\0\x01\0\0\0\0\0\0\0\x02\0\0\0\x03\x01abc\0\0\0\0\x01\0\0\0\0\0\0\0\x02\0\0";
 

@@ -20,7 +20,7 @@ use host::storage::volumes::{self, Volume};
 use host::storage::{self, found};
 use lxd_member::context::Context;
 use lxd_member::db::Tx;
-use lxd_member::db::tables::objects::{Object, POOLS, Part, State};
+use lxd_member::db::tables::objects::{MemberPart, Object, POOLS, State};
 use lxd_member::db::tables::references;
 use lxd_member::error::{Error, Kind, Result};
 use shared_api::config::Map;
@@ -160,8 +160,9 @@ impl ObjectKind for Pools {
         usable::check_keys(&usable::changed(&before.config, &after.config))
             .map_err(Error::invalid)?;
         for (before, after) in before.parts.iter().zip(&after.parts) {
-            let source_of =
-                |part: &Part| ["source", INITIAL_SOURCE].map(|key| part.config.get(key).cloned());
+            let source_of = |part: &MemberPart| {
+                ["source", INITIAL_SOURCE].map(|key| part.config.get(key).cloned())
+            };
             if after.config.contains_key(INITIAL_SOURCE) && source_of(before) != source_of(after) {
                 return Err(Error::invalid(format_args!(
                     "Config key \"{INITIAL_SOURCE}\" is set by the server; omit it to change the source"

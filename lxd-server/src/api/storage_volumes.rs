@@ -21,7 +21,7 @@ use crate::http::routing::{self, Router, Scope, get, post, put};
 use lxd_member::access::{Action, Caller, Permit, authorize};
 use lxd_member::context::Context;
 use lxd_member::error::{Error, Result};
-use lxd_workloads::volumes::{self, Patch, Subject, VolumeCopy};
+use lxd_workloads::volumes::{self, NamedVolume, Patch, VolumeCopy};
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {
@@ -85,8 +85,8 @@ impl FromRequestParts<Context> for VolumeRequest {
 }
 
 impl VolumeRequest {
-    fn subject(&self) -> Subject<'_> {
-        Subject {
+    fn subject(&self) -> NamedVolume<'_> {
+        NamedVolume {
             who: &self.who,
             project: &self.project,
             pool: &self.pool,
@@ -140,7 +140,7 @@ async fn create(
         let text = "You must provide a storage volume type of the storage volume";
         return Err(Error::invalid(text));
     }
-    let subject = Subject { kind: &kind, ..target.subject() };
+    let subject = NamedVolume { kind: &kind, ..target.subject() };
     Ok(match volumes::create(&ctx, subject, request).await? {
         Some(operation) => Accepted(operation).into_response(),
         None => Empty.into_response(),

@@ -23,7 +23,7 @@ use lxd_resources::model::member;
 use lxd_resources::owned;
 use lxd_workloads::data::stored;
 use lxd_workloads::volumes;
-use lxd_workloads::volumes::Subject;
+use lxd_workloads::volumes::NamedVolume;
 
 /// The member that serves a route.
 #[derive(Clone, Copy)]
@@ -201,7 +201,7 @@ impl Arrival {
             (Some(member), [_, _, _, ..]) => lookup::by_target(ctx, member).await,
             (Some(member), _) if is_change => lookup::by_target(ctx, member).await,
             (None, [pool, kind, name, ..]) => {
-                let subject = Subject { who, project: query.project(), pool, kind, name };
+                let subject = NamedVolume { who, project: query.project(), pool, kind, name };
                 volumes::volume_owner(ctx, subject).await
             }
             _ => Ok(None),

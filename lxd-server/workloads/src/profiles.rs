@@ -20,7 +20,7 @@ use lxd_resources::model::projects::{self, Place};
 use lxd_resources::model::protect;
 use lxd_resources::model::users::{check_unused, users};
 use serde::{Deserialize, Serialize};
-use shared_api::config::restrictions::{Former, Subject};
+use shared_api::config::restrictions::{CheckedObject, Former};
 use shared_api::config::usable::{self, Changes};
 use shared_api::config::{self, Devices, Map, device, instance};
 use shared_api::name::ProfileName;
@@ -243,7 +243,7 @@ pub(crate) fn insert_checked(
     check_values(&profile.config, &profile.devices)?;
     check_disks(tx, &profile.devices, &profile.devices)?;
     protect::check_names(tx, &profile.config)?;
-    let subject = Subject::Profile(&profile.name);
+    let subject = CheckedObject::Profile(&profile.name);
     protect::check_schedules(tx, place.who, &home.name, subject, &profile.config)?;
     placement::check_name(tx, &home.name, &profile.config)?;
     let nothing = Former { config: &Map::new(), devices: &Devices::new() };
@@ -300,7 +300,7 @@ async fn change(
             tx,
             place.who,
             &home.name,
-            Subject::Profile(&profile.name),
+            CheckedObject::Profile(&profile.name),
             &keys,
         )?;
         placement::check_name(tx, &home.name, &keys)?;
@@ -356,7 +356,7 @@ async fn restore(db: &Database, changed: &Changed, reason: Error) -> Result<()> 
 
 /// Checks the changes of a profile against the restrictions of its project.
 fn check_restrictions(policy: &Policy, former: Former<'_>, new: &profiles::Profile) -> Result<()> {
-    let subject = Subject::Profile(&new.name);
+    let subject = CheckedObject::Profile(&new.name);
     policy.check(|rules| rules.check_change(subject, former, &new.config, &new.devices))?;
     policy
         .check(|rules| rules.check_schedule(subject, &usable::changed(former.config, &new.config)))

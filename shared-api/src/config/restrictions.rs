@@ -9,7 +9,7 @@ mod subject;
 
 pub use defaults::{PROCESSES, PROCESSES_DEFAULT};
 pub use networks::list_networks;
-pub use subject::Subject;
+pub use subject::CheckedObject;
 
 use std::fmt;
 
@@ -206,7 +206,7 @@ impl Restrictions<'_> {
     /// must be valid.
     pub fn check(
         &self,
-        subject: Subject<'_>,
+        subject: CheckedObject<'_>,
         config: &Map,
         devices: &Devices,
     ) -> Result<(), Violation> {
@@ -218,7 +218,7 @@ impl Restrictions<'_> {
     /// A privileged container is always rejected, because many harmless keys would then act as root of the host.
     pub fn check_change(
         &self,
-        subject: Subject<'_>,
+        subject: CheckedObject<'_>,
         former: Former<'_>,
         config: &Map,
         devices: &Devices,
@@ -236,7 +236,7 @@ impl Restrictions<'_> {
     /// Returns all keys and devices that the project forbids.
     pub fn violations(
         &self,
-        subject: Subject<'_>,
+        subject: CheckedObject<'_>,
         config: &Map,
         devices: &Devices,
     ) -> Vec<Violation> {
@@ -244,7 +244,7 @@ impl Restrictions<'_> {
         let keys = config.iter().filter(|(key, _)| subject.uses(key));
         let keys = keys.map(|(key, value)| self.check_key(subject, key, value));
         let mut all = Vec::from_iter(keys.filter_map(Result::err));
-        let is_container = matches!(subject, Subject::Container(_));
+        let is_container = matches!(subject, CheckedObject::Container(_));
         if is_container && !config.contains_key(ISOLATED) {
             all.extend(self.check_key(subject, ISOLATED, "").err());
         }
@@ -257,7 +257,7 @@ impl Restrictions<'_> {
         // A container could replace a directory in an allowed path by a link to any other path before it is mounted.
         let is_path =
             |device: &Map| get(device, "source").is_some_and(|path| path.starts_with('/'));
-        let is_instance = is_container || matches!(subject, Subject::Machine(_));
+        let is_instance = is_container || matches!(subject, CheckedObject::Machine(_));
         if is_instance && !self.get(DISK_PATHS).is_empty() && devices.values().any(is_path) {
             let message = format!("Host paths are not supported in projects with {DISK_PATHS} yet");
             all.push(Violation { restriction: DISK_PATHS, message });
@@ -266,12 +266,16 @@ impl Restrictions<'_> {
     }
 
     /// Rejects a schedule of snapshots or backups that the project does not allow.
-    pub fn check_schedule(&self, subject: Subject<'_>, config: &Map) -> Result<(), Violation> {
+    pub fn check_schedule(
+        &self,
+        subject: CheckedObject<'_>,
+        config: &Map,
+    ) -> Result<(), Violation> {
         self.forbidden_schedules(subject, config).into_iter().next().map_or(Ok(()), Err)
     }
 
     /// Returns the schedules among the keys of an object that the project does not allow. Policies are not restricted.
-    pub fn forbidden_schedules(&self, subject: Subject<'_>, config: &Map) -> Vec<Violation> {
+    pub fn forbidden_schedules(&self, subject: CheckedObject<'_>, config: &Map) -> Vec<Violation> {
         let check = |(key, restriction, noun)| {
             let schedule: Schedule = get(config, key)?.parse().ok()?;
             if !is_restricted(self.config) || self.allows(restriction) || schedule.is_never() {
@@ -293,7 +297,7 @@ impl Restrictions<'_> {
     /// for MAC addresses, the names of interfaces in the instance, and the image.
     pub fn check_volatile(
         &self,
-        subject: Subject<'_>,
+        subject: CheckedObject<'_>,
         old: &Map,
         new: &Map,
     ) -> Result<(), Violation> {
@@ -335,11 +339,16 @@ impl Restrictions<'_> {
     }
 
     /// Returns whether an instance may have low-level keys.
-    pub fn allows_low_level(&self, subject: Subject<'_>) -> bool {
+    pub fn allows_low_level(&self, subject: CheckedObject<'_>) -> bool {
         self.allows(subject.low_level())
     }
 
-    fn check_key(&self, subject: Subject<'_>, key: &str, value: &str) -> Result<(), Violation> {
+    fn check_key(
+        &self,
+        subject: CheckedObject<'_>,
+        key: &str,
+        value: &str,
+    ) -> Result<(), Violation> {
         let location = format_args!("{subject} of project \"{}\"", self.project);
         if let Some((restriction, reason)) = self.forbidden_value(key, value) {
             let message =
@@ -368,7 +377,7 @@ impl Restrictions<'_> {
     /// Returns the restriction and the key if it is a low-level key that may not be used.
     fn forbidden_usage(
         &self,
-        subject: Subject<'_>,
+        subject: CheckedObject<'_>,
         key: &str,
         value: &str,
     ) -> Option<(&'static str, String)> {

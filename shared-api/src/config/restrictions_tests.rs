@@ -12,16 +12,16 @@ fn map(words: &str) -> Map {
 /// Returns the violation of a profile with these keys, or an empty text.
 fn keys(project: &str, config: &[(&str, &str)]) -> String {
     let config = config.iter().map(|(key, value)| ((*key).into(), (*value).into())).collect();
-    violation(project, Subject::Profile("web"), &config, &Devices::new())
+    violation(project, CheckedObject::Profile("web"), &config, &Devices::new())
 }
 
 /// Returns the violation of a profile with this device, or an empty text.
 fn device(project: &str, device: &str) -> String {
     let devices = Devices::from([("d".to_owned(), map(device))]);
-    violation(project, Subject::Profile("web"), &Map::new(), &devices)
+    violation(project, CheckedObject::Profile("web"), &Map::new(), &devices)
 }
 
-fn violation(project: &str, subject: Subject, config: &Map, devices: &Devices) -> String {
+fn violation(project: &str, subject: CheckedObject, config: &Map, devices: &Devices) -> String {
     let logical_networks = &["blue".to_owned()];
     let restrictions = Restrictions { project: "p", config: &map(project), logical_networks };
     let found = restrictions.check(subject, config, devices).err();
@@ -228,7 +228,8 @@ fn disks_outside_the_allowed_paths_are_forbidden() {
 #[test]
 fn containers_in_projects_with_isolation_must_ask_for_it() {
     let project = "restricted.containers.privilege=isolated";
-    let check = |words| violation(project, Subject::Container("c1"), &map(words), &Devices::new());
+    let check =
+        |words| violation(project, CheckedObject::Container("c1"), &map(words), &Devices::new());
     assert_eq!(check("security.idmap.isolated=true"), "");
     assert_eq!(
         check(""),

@@ -30,7 +30,7 @@ const LOG_LINES: usize = 20;
 
 /// The limit for the start of all services.
 #[derive(clap::Args)]
-pub(super) struct Patience {
+pub(super) struct WaitOptions {
     /// Seconds to wait until all services are healthy, running or completed
     #[arg(long, value_name = "seconds", default_value_t = 600)]
     wait_timeout: u64,
@@ -92,7 +92,7 @@ impl Phase {
 pub(super) async fn start(
     stack: &Stack,
     names: &[&str],
-    patience: &Patience,
+    waiting: &WaitOptions,
 ) -> anyhow::Result<()> {
     let begin = Instant::now();
     let progress = stack.ui.progress("");
@@ -130,11 +130,11 @@ pub(super) async fn start(
         open = open.into_iter().map(|one| culprit(one, &all)).collect();
         if let Some(one) = open.first() {
             progress.set(&format!("Waiting for {}", service(one)));
-            if begin.elapsed().as_secs() >= patience.wait_timeout {
+            if begin.elapsed().as_secs() >= waiting.wait_timeout {
                 return Err(with_log(
                     stack,
                     one,
-                    &format!("is not ready after {} s", patience.wait_timeout),
+                    &format!("is not ready after {} s", waiting.wait_timeout),
                 )
                 .await);
             }

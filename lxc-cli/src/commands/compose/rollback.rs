@@ -5,7 +5,7 @@ use reqwest::Method;
 use shared_api::instances::{InstanceFull, InstancePut, WHOLE_GROUP};
 use shared_api::{extensions, paths};
 
-use super::power::{self, Patience};
+use super::power::{self, WaitOptions};
 use super::snapshots::{self, Snapshot};
 use super::stack::{Stack, UNPROVEN, UPDATING, is_retired, service};
 use super::{Choice, network};
@@ -26,7 +26,7 @@ pub(super) struct Arguments {
     #[arg(long)]
     force: bool,
     #[command(flatten)]
-    patience: Patience,
+    waiting: WaitOptions,
 }
 
 pub(super) async fn run(
@@ -79,7 +79,7 @@ pub(super) async fn run(
     let names = Vec::from_iter(
         restored.iter().filter(|one| !is_retired(one)).map(|one| one.instance.name.as_str()),
     );
-    power::start(&stack, &names, &arguments.patience).await?;
+    power::start(&stack, &names, &arguments.waiting).await?;
     stack.record(UNPROVEN, "").await?;
     Ok(ctx.ui.note(format_args!("Stack {} has returned to {name}", stack.name))?)
 }

@@ -8,7 +8,7 @@ use shared_api::instances::{Instance, InstancePut, InstanceSnapshot, InstanceSna
 use shared_api::server::{Server, ServerPut};
 use shared_api::{paths, yaml};
 
-use super::Subject;
+use super::ConfigOwner;
 use crate::commands::configured::{self, Configured};
 use crate::context::Context;
 use crate::editor;
@@ -21,7 +21,7 @@ use crate::editor;
     Update the instance configuration from instance.yaml.")]
 pub(crate) struct Arguments {
     #[command(flatten)]
-    subject: Subject,
+    subject: ConfigOwner,
 }
 
 const SERVER_HELP: &str = "### This is a YAML representation of the configuration.
@@ -78,7 +78,7 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
 }
 
 /// Edits the keys of a server. Servers of the preceding release would store the placeholder of a secret, so it is replaced here.
-async fn server(ctx: &Context, subject: &Subject) -> anyhow::Result<()> {
+async fn server(ctx: &Context, subject: &ConfigOwner) -> anyhow::Result<()> {
     let stored = subject.config(ctx).await?;
     let restore = |keys: &mut ServerKeys| {
         for (key, value) in &mut keys.config {

@@ -3,7 +3,7 @@
 use serde_json::Value;
 use shared_api::instances::Instance;
 
-use super::Subject;
+use super::ConfigOwner;
 use crate::commands::configured;
 use crate::context::Context;
 use crate::property::{self, Property};
@@ -13,7 +13,7 @@ use crate::property::{self, Property};
 #[command(allow_missing_positional = true)]
 pub(crate) struct Arguments {
     #[command(flatten)]
-    subject: Subject,
+    subject: ConfigOwner,
     /// Configuration key
     #[arg(value_name = "key")]
     key: String,

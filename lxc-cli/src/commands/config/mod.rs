@@ -62,7 +62,7 @@ pub(crate) async fn run(ctx: &Context, group: Group) -> anyhow::Result<()> {
 
 /// The server or instance that a command is about.
 #[derive(Args)]
-struct Subject {
+struct ConfigOwner {
     /// Name of the instance, or remote of the server
     #[arg(value_name = "[remote:]instance")]
     name: Option<String>,
@@ -71,7 +71,7 @@ struct Subject {
     target: Option<String>,
 }
 
-impl Subject {
+impl ConfigOwner {
     /// Returns the argument if it names an instance, and `None` if the command is about the server.
     fn instance(&self, ctx: &Context) -> anyhow::Result<Option<&str>> {
         let argument = self.name.as_deref().unwrap_or_default();

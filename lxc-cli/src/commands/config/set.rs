@@ -2,7 +2,7 @@
 
 use shared_api::instances::Instance;
 
-use super::Subject;
+use super::ConfigOwner;
 use crate::commands::configured;
 use crate::context::Context;
 use crate::pairs;
@@ -23,7 +23,7 @@ use crate::property::Property;
 )]
 pub(crate) struct Arguments {
     #[command(flatten)]
-    subject: Subject,
+    subject: ConfigOwner,
     /// Configuration keys with their new values; an empty value unsets its key
     #[arg(value_name = "key=value", required = true)]
     pairs: Vec<String>,

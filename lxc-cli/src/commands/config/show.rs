@@ -5,14 +5,14 @@ use shared_api::instances::{Instance, InstancePut, InstanceSnapshot};
 use shared_api::server::ServerPut;
 use shared_api::{paths, yaml};
 
-use super::Subject;
+use super::ConfigOwner;
 use crate::context::Context;
 
 /// Show instance or server configurations
 #[derive(clap::Args)]
 pub(crate) struct Arguments {
     #[command(flatten)]
-    subject: Subject,
+    subject: ConfigOwner,
     /// Include the configuration of the instance's profiles
     #[arg(short, long)]
     expanded: bool,

@@ -4,7 +4,7 @@ use anyhow::ensure;
 use shared_api::config::Map;
 use shared_api::instances::Instance;
 
-use super::Subject;
+use super::ConfigOwner;
 use crate::commands::configured;
 use crate::context::Context;
 use crate::property::Property;
@@ -14,7 +14,7 @@ use crate::property::Property;
 #[command(allow_missing_positional = true)]
 pub(crate) struct Arguments {
     #[command(flatten)]
-    subject: Subject,
+    subject: ConfigOwner,
     /// Configuration key
     #[arg(value_name = "key")]
     key: String,

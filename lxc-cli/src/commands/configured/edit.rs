@@ -2,7 +2,7 @@
 
 use shared_api::yaml;
 
-use super::{Configured, Subject};
+use super::{Configured, NamedObject};
 use crate::context::Context;
 
 #[derive(clap::Args)]
@@ -12,7 +12,7 @@ use crate::context::Context;
 )]
 pub(crate) struct Arguments<Of: Configured> {
     #[command(flatten)]
-    pub(super) subject: Subject<Of>,
+    pub(super) subject: NamedObject<Of>,
 }
 
 pub(crate) async fn run<Of: Configured>(

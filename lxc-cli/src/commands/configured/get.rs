@@ -1,6 +1,6 @@
 //! `get` for configured objects, such as `lxc network get`.
 
-use super::{Configured, Subject};
+use super::{Configured, NamedObject};
 use crate::context::Context;
 use crate::property::{self, Property};
 
@@ -8,7 +8,7 @@ use crate::property::{self, Property};
 #[command(about = format!("Get values for {} configuration keys", Of::KIND))]
 pub(crate) struct Arguments<Of: Configured> {
     #[command(flatten)]
-    pub(super) subject: Subject<Of>,
+    pub(super) subject: NamedObject<Of>,
     /// Configuration key
     #[arg(value_name = "key")]
     key: String,

@@ -74,7 +74,7 @@ pub(crate) enum Verb<Of: Configured> {
 }
 
 impl<Of: Configured> Verb<Of> {
-    pub(crate) fn subject(&self) -> &Subject<Of> {
+    pub(crate) fn subject(&self) -> &NamedObject<Of> {
         match self {
             Self::Edit(arguments) => &arguments.subject,
             Self::Get(arguments) => &arguments.subject,
@@ -95,7 +95,7 @@ pub(crate) async fn run<Of: Configured>(ctx: &Context, verb: Verb<Of>) -> anyhow
 
 /// The object that a command is about.
 #[derive(Args)]
-pub(crate) struct Subject<Of: Configured> {
+pub(crate) struct NamedObject<Of: Configured> {
     #[arg(value_name = Of::ARGUMENT, help = Of::HELP)]
     name: String,
     #[command(flatten)]
@@ -124,7 +124,7 @@ impl From<NoTarget> for Option<String> {
     }
 }
 
-impl<Of: Configured> Subject<Of> {
+impl<Of: Configured> NamedObject<Of> {
     /// Returns a client of the server that has the object.
     pub(crate) fn client(&self, ctx: &Context) -> anyhow::Result<Client> {
         ctx.client(&ctx.resource(&self.name)?)

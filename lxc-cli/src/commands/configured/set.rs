@@ -1,6 +1,6 @@
 //! `set` for configured objects, such as `lxc network set`.
 
-use super::{Configured, Subject};
+use super::{Configured, NamedObject};
 use crate::context::Context;
 use crate::pairs;
 use crate::property::Property;
@@ -12,7 +12,7 @@ use crate::property::Property;
 )]
 pub(crate) struct Arguments<Of: Configured> {
     #[command(flatten)]
-    pub(super) subject: Subject<Of>,
+    pub(super) subject: NamedObject<Of>,
     /// Configuration keys with their new values; an empty value unsets its key
     #[arg(value_name = "key=value", required = true)]
     pairs: Vec<String>,

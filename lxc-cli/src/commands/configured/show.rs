@@ -2,14 +2,14 @@
 
 use shared_api::yaml;
 
-use super::{Configured, Subject};
+use super::{Configured, NamedObject};
 use crate::context::Context;
 
 #[derive(clap::Args)]
 #[command(about = format!("Show {} configurations", Of::KIND))]
 pub(crate) struct Arguments<Of: Configured> {
     #[command(flatten)]
-    pub(crate) subject: Subject<Of>,
+    pub(crate) subject: NamedObject<Of>,
 }
 
 pub(crate) async fn run<Of: Configured>(

@@ -2,7 +2,7 @@
 
 use shared_api::config::Map;
 
-use super::{Configured, Subject};
+use super::{Configured, NamedObject};
 use crate::context::Context;
 use crate::property::Property;
 
@@ -10,7 +10,7 @@ use crate::property::Property;
 #[command(about = format!("Unset {} configuration keys", Of::KIND))]
 pub(crate) struct Arguments<Of: Configured> {
     #[command(flatten)]
-    pub(super) subject: Subject<Of>,
+    pub(super) subject: NamedObject<Of>,
     /// Configuration key
     #[arg(value_name = "key")]
     key: String,

@@ -9,7 +9,7 @@ use shared_api::{extensions, paths};
 
 use super::disk_volumes;
 use crate::client::Client;
-use crate::commands::exports::{Backup, FILE, Format, Subject, save_file};
+use crate::commands::exports::{Backup, Exported, FILE, Format, save_file};
 use crate::context::Context;
 
 /// Export instances as backup tarballs, with the volumes that only they use
@@ -40,7 +40,7 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
     for omission in omissions(&client, &name).await.unwrap_or_default() {
         ctx.ui.remark(omission)?;
     }
-    let subject = Subject::Instance(&name);
+    let subject = Exported::Instance(&name);
     let has_snapshots = !instance_only;
     let backup = Backup { client: &client, subject, has_snapshots, disk_volumes: &mode, format };
     backup.receive(async |answer: Response| save_file(ctx, answer, &target).await).await

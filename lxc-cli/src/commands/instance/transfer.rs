@@ -18,7 +18,7 @@ use shared_api::{extensions, paths};
 use super::state;
 use crate::client::migration::{Mode, Side, can_migrate, migrate};
 use crate::client::{Client, Tagged, Upload, is_missing};
-use crate::commands::exports::{Backup, Format, Subject};
+use crate::commands::exports::{Backup, Exported, Format};
 use crate::context;
 use crate::ui::Ui;
 
@@ -193,7 +193,7 @@ impl Transfer<'_> {
                 self.target.upload(&self.collection(), &upload, "Copying the instance").await?;
             self.target.finish(&answer).await.map(drop)
         };
-        let subject = Subject::Instance(self.name);
+        let subject = Exported::Instance(self.name);
         let has_snapshots = !self.request.source.instance_only;
         // A server that only takes backups would ignore the volumes in one.
         let has_volumes = self.source.supports(extensions::EXPORT_VOLUMES).await?;

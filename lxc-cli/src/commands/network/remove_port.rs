@@ -2,7 +2,7 @@
 
 use anyhow::ensure;
 
-use crate::commands::configured::{Configured, Subject};
+use crate::commands::configured::{Configured, NamedObject};
 use crate::context::Context;
 
 /// An object with ports to which clients connect.
@@ -18,7 +18,7 @@ pub(crate) trait HasPorts: Configured {
 #[command(about = format!("Remove ports from a {}", Of::KIND.trim_start_matches("network ")))]
 pub(crate) struct Arguments<Of: HasPorts> {
     #[command(flatten)]
-    subject: Subject<Of>,
+    subject: NamedObject<Of>,
     /// Only remove ports of this protocol
     #[arg(value_name = "protocol")]
     protocol: Option<String>,

@@ -2,7 +2,7 @@
 
 use shared_api::notifications::Target;
 
-use crate::commands::configured::Subject;
+use crate::commands::configured::NamedObject;
 use crate::context::Context;
 
 /// Delete a notification target and its undelivered messages
@@ -10,7 +10,7 @@ use crate::context::Context;
 #[command(visible_alias = "rm")]
 pub(crate) struct Arguments {
     #[command(flatten)]
-    subject: Subject<Target>,
+    subject: NamedObject<Target>,
 }
 
 pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<()> {

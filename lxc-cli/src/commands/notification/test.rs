@@ -4,14 +4,14 @@ use serde_json::json;
 use shared_api::notifications::Target;
 use shared_api::paths;
 
-use crate::commands::configured::Subject;
+use crate::commands::configured::NamedObject;
 use crate::context::{self, Context};
 
 /// Send a test message to a notification target
 #[derive(clap::Args)]
 pub(crate) struct Arguments {
     #[command(flatten)]
-    subject: Subject<Target>,
+    subject: NamedObject<Target>,
     /// Cluster member that sends the message, instead of the one that receives the request
     #[arg(long, value_name = "member")]
     target: Option<String>,

@@ -2,7 +2,7 @@
 
 use shared_api::protection::Policy;
 
-use crate::commands::configured::Subject;
+use crate::commands::configured::NamedObject;
 use crate::context::Context;
 
 /// Delete a protection policy that nothing uses
@@ -10,7 +10,7 @@ use crate::context::Context;
 #[command(visible_alias = "rm")]
 pub(crate) struct Arguments {
     #[command(flatten)]
-    subject: Subject<Policy>,
+    subject: NamedObject<Policy>,
 }
 
 pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<()> {

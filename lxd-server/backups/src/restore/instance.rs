@@ -185,7 +185,7 @@ impl Restore<'_> {
             report(self.progress, format!("Downloading volume {name}"));
             job.undo(&DiscardRestored { instance, object: Created::Volume(id) }).await?;
 
-            let new = volumes::Subject { who, project, pool, kind: volumes::CUSTOM, name };
+            let new = volumes::NamedVolume { who, project, pool, kind: volumes::CUSTOM, name };
             let files = self.files(saved.tree());
             let created =
                 volumes::from_backup::create(self.ctx, new, id, &saved.volume, files).await;

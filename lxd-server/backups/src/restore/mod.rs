@@ -297,7 +297,7 @@ impl<'a> Restore<'a> {
         let wanted = request.pool_for(&saved.pool);
         let pool = ctx.db.read(|tx| surroundings::pool(tx, project, wanted, &saved.pool)).await?;
 
-        let new = volumes::Subject { who, project, pool: &pool, kind: volumes::CUSTOM, name };
+        let new = volumes::NamedVolume { who, project, pool: &pool, kind: volumes::CUSTOM, name };
         let id = VolumeId::random();
         volumes::from_backup::create(ctx, new, id, &saved.volume, files).await?;
         self.inherit(request, saved.id, id).await

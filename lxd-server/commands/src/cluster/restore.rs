@@ -34,7 +34,7 @@ use tokio::net::TcpListener;
 
 /// The content of a backup, for operators.
 #[derive(Serialize)]
-struct Contents {
+struct BackupSummary {
     created_at: Timestamp,
     version: String,
     /// The addresses of the members by name.
@@ -137,7 +137,7 @@ fn inspect(mut backup: Backup) -> Result<()> {
     let (members, objects) = read?;
     let members = members.into_iter().map(|member| (member.name, member.address)).collect();
     let backup::Manifest { created_at, version, .. } = backup.manifest;
-    print(&yaml::to_string(&Contents { created_at, version, members, objects }))
+    print(&yaml::to_string(&BackupSummary { created_at, version, members, objects }))
 }
 
 /// Rejects a standalone server with storage pools, because the restored cluster would not know their instances.

@@ -2,7 +2,7 @@
 
 use crate::{Client, objects};
 use base::clock;
-use host::export::{self, CUSTOM, Contents};
+use host::export::{self, CUSTOM, NewExport};
 use host::lxd_directory::{self, LxdDirectory};
 use host::storage::volumes::{Volume, block, disk_length};
 use host::{facts, image};
@@ -98,7 +98,7 @@ impl Files {
         let own = volumes.last().filter(|_| object.kind == Kind::Instance);
         let index = Index { disk_bytes: own.and_then(|path| disk_length(path)), ..index(object)? };
 
-        let contents = Contents { index, volumes };
+        let contents = NewExport { index, volumes };
         let archive = export::stream(&contents, &self.directory.scratch).await;
         let [collection, _] = objects::urls(object);
         let body = reqwest::Body::wrap_stream(archive.context("read the files")?);

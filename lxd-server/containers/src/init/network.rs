@@ -25,7 +25,7 @@ use crate::process::{self, since_boot};
 use crate::routes;
 
 /// The time after which the program starts although an interface has no address.
-const PATIENCE: Duration = Duration::from_secs(5);
+const ADDRESS_WAIT: Duration = Duration::from_secs(5);
 /// The smallest MTU with which an interface keeps its IPv6 addresses.
 const MTU_MIN: u32 = 1280;
 
@@ -46,7 +46,7 @@ struct Interface {
     applied: Option<Lease>,
 }
 
-/// Starts the child, and waits until all interfaces have addresses, or for [`PATIENCE`]. The child first calls `close`.
+/// Starts the child, and waits until all interfaces have addresses, or for [`ADDRESS_WAIT`]. The child first calls `close`.
 pub(super) fn start(etc: Etc, close: impl FnOnce()) -> Result<()> {
     let (mut waiting, ready) = pipe()?;
     process::fork_unnoticed(|| {
@@ -89,7 +89,7 @@ impl Network {
     }
 
     fn serve(mut self, ready: PipeWriter) -> Result<()> {
-        let deadline = since_boot() + PATIENCE;
+        let deadline = since_boot() + ADDRESS_WAIT;
         let mut ready = Some(ready);
 
         loop {

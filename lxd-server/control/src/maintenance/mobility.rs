@@ -8,7 +8,7 @@ use lxd_member::error::Result;
 use lxd_resources::model::expand::Expanded;
 use lxd_resources::model::isos;
 use lxd_resources::owned::Candidate;
-use lxd_workloads::volumes::companions;
+use lxd_workloads::volumes::moving;
 use lxd_workloads::volumes::substitutes::{self, Destination};
 use shared_api::config::machine;
 use shared_api::config::pool::capabilities;
@@ -51,7 +51,7 @@ pub(super) fn gets_volumes(
 ) -> bool {
     let mut arrived = instance.clone();
     arrived.row.node = member.id;
-    let found = companions::find(tx, &Caller::Daemon, MoveId::default(), instance, &arrived);
+    let found = moving::find(tx, &Caller::Daemon, MoveId::default(), instance, &arrived);
     let Ok(found) = found else { return false };
     let Ok(portable) = isos::of(tx, instance, instance.row.node) else { return false };
 

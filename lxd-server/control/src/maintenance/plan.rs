@@ -24,7 +24,7 @@ use lxd_resources::model::policy::Policy;
 use lxd_resources::owned::{Candidate, Candidates, Needs};
 use lxd_resources::pools::{mounted_pool, no_pool};
 use lxd_workloads::instances::relocate::{Live, Move, check_live};
-use lxd_workloads::volumes::companions;
+use lxd_workloads::volumes::moving;
 use shared_api::cluster::EvacuationStep;
 use shared_api::config::start_protection;
 use std::collections::HashMap;
@@ -117,11 +117,13 @@ pub(super) async fn steps(ctx: &Context, mode: &str) -> Result<Vec<Step>> {
         let mut steps = Vec::new();
         for instance in expand::expand_all(tx, rows)? {
             let together = Together::of(tx, &instance)?;
-            let mates =
+            let rest_of_group =
                 if together.is_alone() { vec![instance.clone()] } else { together.expand(tx)? };
             let action: Action = match actions.entry(together.first()) {
                 Entry::Occupied(known) => Action::clone(known.get()),
-                Entry::Vacant(new) => new.insert(chooser.choose(tx, &mates, &mut groups)?).clone(),
+                Entry::Vacant(new) => {
+                    new.insert(chooser.choose(tx, &rest_of_group, &mut groups)?).clone()
+                }
             };
 
             let mut warnings = Vec::new();
@@ -130,7 +132,7 @@ pub(super) async fn steps(ctx: &Context, mode: &str) -> Result<Vec<Step>> {
                 // The owner and the holder swap their roles.
                 let is_holder = replicas::holders(tx, instance.row.id)?.contains(&target.id);
                 warnings.extend(is_holder.then(|| kept_replica(&target.name)));
-                group = mates.into_iter().map(|mate| mate.row).collect();
+                group = rest_of_group.into_iter().map(|other| other.row).collect();
             }
             if let (Action::Migrate(target), Some(group)) = (&action, groups.of(&instance)) {
                 group.place(&instance.row.name, target.id);
@@ -168,7 +170,7 @@ impl Chooser<'_> {
         let first = &group[0];
         let mut movables = Vec::new();
         for instance in group {
-            let movable = companions::movable(tx, instance)?;
+            let movable = moving::movable(tx, instance)?;
 
             match obstacle(instance, mode_of(instance, self.mode), &self.shared, &movable) {
                 Some(reason) if group.len() == 1 => return Ok(Action::Stop(reason)),
@@ -183,16 +185,16 @@ impl Chooser<'_> {
         let mut needs = Needs::of_instance(first);
         needs.preferred = replicas::holders(tx, first.row.id)?;
         needs.ratings = groups.rate(first).permissive();
-        let able = |mate| {
-            Vec::from_iter(self.candidates.able(&Needs::of_instance(mate)).map(|one| one.id))
+        let able = |other| {
+            Vec::from_iter(self.candidates.able(&Needs::of_instance(other)).map(|one| one.id))
         };
-        let able_for_mates = Vec::from_iter(group[1..].iter().map(able));
+        let able_for_rest = Vec::from_iter(group[1..].iter().map(able));
 
         let mut conflicts = Vec::new();
         let suits = |member: &Candidate| {
             if member.id == self.own
                 || !member.is_allowed(&policy)
-                || able_for_mates.iter().any(|able| !able.contains(&member.id))
+                || able_for_rest.iter().any(|able| !able.contains(&member.id))
             {
                 return false;
             }

@@ -44,7 +44,7 @@ pub const CUSTOM: &str = "custom";
 
 /// The contents of a new backup.
 #[derive(Clone, Debug)]
-pub struct Contents {
+pub struct NewExport {
     pub index: Index,
     /// The directories of the snapshots and, last, that of the volume. Those of each attached volume follow.
     pub volumes: Vec<PathBuf>,
@@ -80,7 +80,7 @@ pub struct Parts {
 
 /// Writes the file `backup` of an empty directory.
 pub async fn write(
-    contents: &Contents,
+    contents: &NewExport,
     compression: &Compression,
     directory: &Path,
     allowance: &Allowance,
@@ -98,7 +98,7 @@ pub async fn write(
 
 /// Writes a backup to a file or a pipe. Its configuration is also written to `directory`.
 pub async fn write_to(
-    contents: &Contents,
+    contents: &NewExport,
     compression: &Compression,
     directory: &Path,
     to: fs::File,
@@ -108,7 +108,7 @@ pub async fn write_to(
 
 /// Returns a backup without storing or compressing it. Only its configuration is written to `directory`.
 pub async fn stream(
-    contents: &Contents,
+    contents: &NewExport,
     directory: &Path,
 ) -> Result<impl Stream<Item = io::Result<Bytes>> + use<>, Error> {
     Ok(archive(contents, directory).await?.stream())
@@ -296,7 +296,7 @@ fn move_up(folder: &Path, volume: &Path, is_kept: fn(&str) -> bool) -> Result<()
 }
 
 /// Returns an archive with the contents, and writes their configuration and the lists of their flags to `directory`.
-async fn archive(contents: &Contents, directory: &Path) -> Result<Archive, Error> {
+async fn archive(contents: &NewExport, directory: &Path) -> Result<Archive, Error> {
     let index = directory.join("index.yaml");
     write_yaml(&index, &contents.index)?;
     let lists = Lists::write(&contents.volumes, directory).await?;

@@ -6,7 +6,7 @@ use base::id::TemporaryId;
 use host::export;
 use host::image::{self, Files, Room};
 use host::storage::{Pool, volumes};
-use volumes::{Part, Quota, Volume};
+use volumes::{BackupPart, Quota, Volume};
 
 use crate::images::script;
 use crate::sandbox::{Sandbox, inside, sh};
@@ -20,7 +20,8 @@ async fn restore(
     quota: Quota,
 ) -> Result<(), String> {
     let names = snapshots.iter().map(|name| Some((*name).to_owned())).chain([None]);
-    let parts = Vec::from_iter(names.map(|snapshot| Part { snapshot, ..Part::default() }));
+    let parts =
+        Vec::from_iter(names.map(|snapshot| BackupPart { snapshot, ..BackupPart::default() }));
     let file = sandbox.scratch().join("backup.tar");
     let new = claim(pool, &Volume::custom("p", "v"));
     let restored =

@@ -5,11 +5,11 @@ use std::path::{Path, PathBuf};
 
 use base::id::TemporaryId;
 use host::allowance::Allowance;
-use host::export::{self, CUSTOM, Contents};
+use host::export::{self, CUSTOM, NewExport};
 use host::image::{self, Files};
 use host::storage::{Pool, volumes};
 use shared_api::exports::Index;
-use volumes::{Base, Claim, Format, Incoming, Origin, Part, Quota, Volume};
+use volumes::{BackupPart, Base, Claim, Format, Incoming, Origin, Quota, Volume};
 
 use crate::rounds::Move;
 use crate::sandbox::{Sandbox, inside, run};
@@ -251,7 +251,7 @@ fn backups_and_images_keep_everything() {
                 let snapshots = vec![AWKWARD.to_owned()];
                 let volumes = outgoing.directories();
                 let index = Index { snapshots, kind: (*kind).to_owned(), ..Index::default() };
-                let contents = Contents { index, volumes };
+                let contents = NewExport { index, volumes };
                 export::write(&contents, &compression, &scratch, &allowance).await.unwrap();
                 let mut copy = Volume::custom("default", "copy");
                 if *kind != CUSTOM {
@@ -272,7 +272,8 @@ fn backups_and_images_keep_everything() {
                     copy = volume("copy");
                 }
                 outgoing.delete().await.unwrap();
-                let wanted = parts().map(|snapshot| Part { snapshot, ..Part::default() });
+                let wanted =
+                    parts().map(|snapshot| BackupPart { snapshot, ..BackupPart::default() });
                 let copy = claim(to, &copy);
                 volumes::restore_backup(to, &copy, &file, &wanted, quota, temporary).await.unwrap();
                 fixture.check_copy(&["describe"], to, &copy).await;

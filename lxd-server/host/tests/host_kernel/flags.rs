@@ -5,10 +5,10 @@ use std::path::{Path, PathBuf};
 
 use base::id::TemporaryId;
 use host::allowance::Allowance;
-use host::export::{self, CUSTOM, Contents};
+use host::export::{self, CUSTOM, NewExport};
 use host::storage::{Error, Pool, volumes};
 use shared_api::exports::Index;
-use volumes::{Base, Claim, Format, Incoming, Limits, Origin, Part, Quota, Volume};
+use volumes::{BackupPart, Base, Claim, Format, Incoming, Limits, Origin, Quota, Volume};
 
 use crate::replicas::Link;
 use crate::restic::fill;
@@ -217,7 +217,7 @@ fn exports_keep_flags_and_strangers_protect_no_files_of_the_daemon() {
             let taken = |name: &Volume| name.snapshots_path(&pool.path()).join("taken");
             let snapshots = vec!["taken".to_owned()];
             let index = Index { snapshots, kind: kind.to_owned(), ..Index::default() };
-            let contents = Contents { index, volumes: vec![taken(&name), root.clone()] };
+            let contents = NewExport { index, volumes: vec![taken(&name), root.clone()] };
             let compression = "none".parse().unwrap();
             export::write(&contents, &compression, &scratch, &Allowance::new("file"))
                 .await
@@ -225,7 +225,7 @@ fn exports_keep_flags_and_strangers_protect_no_files_of_the_daemon() {
 
             let file = scratch.join("backup");
             let parts = [Some("taken".to_owned()), None];
-            let parts = parts.map(|snapshot| Part { snapshot, ..Part::default() });
+            let parts = parts.map(|snapshot| BackupPart { snapshot, ..BackupPart::default() });
             volumes::restore_backup(pool, &copy, &file, &parts, Quota::default(), ID)
                 .await
                 .unwrap();

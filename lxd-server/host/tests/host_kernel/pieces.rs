@@ -9,7 +9,7 @@ use std::sync::Arc;
 use host::restic::{Error, Tree};
 use host::storage::Pool;
 use host::storage::volumes::pieces::{BYTES, Pieces, Versions};
-use host::storage::volumes::{Differences, Quota, Saved, Shadow, Volume, block};
+use host::storage::volumes::{Differences, LiveCopy, Quota, Saved, Volume, block};
 use jiff::Timestamp;
 
 use crate::restic::{create, fill, restore, store};
@@ -55,8 +55,8 @@ impl Guest {
         Some(std::mem::take(&mut self.changes))
     }
 
-    async fn update(&mut self, shadow: &mut Shadow) {
-        shadow.update(self.take_changes(), &self.versions).await.unwrap();
+    async fn update(&mut self, live_copy: &mut LiveCopy) {
+        live_copy.update(self.take_changes(), &self.versions).await.unwrap();
     }
 
     /// Returns the original files, as a first pass reads them.
@@ -66,16 +66,16 @@ impl Guest {
         tree(&self.directory, pieces)
     }
 
-    /// Returns an empty shadow for the changes since a first pass.
-    fn shadow_after(&self, first: &Tree) -> Shadow {
+    /// Returns an empty live copy for the changes since a first pass.
+    fn live_copy_after(&self, first: &Tree) -> LiveCopy {
         let base = first.disk.as_ref().map(|disk| disk.layout.clone());
-        Shadow::new(&self.pool, &self.volume, base).unwrap()
+        LiveCopy::new(&self.pool, &self.volume, base).unwrap()
     }
 
-    async fn finish(&mut self, shadow: &mut Shadow) -> Tree {
-        self.update(shadow).await;
-        shadow.complete().await.unwrap();
-        tree(shadow.directory(), shadow.pieces(self.versions.clone()).await.unwrap())
+    async fn finish(&mut self, live_copy: &mut LiveCopy) -> Tree {
+        self.update(live_copy).await;
+        live_copy.complete().await.unwrap();
+        tree(live_copy.directory(), live_copy.pieces(self.versions.clone()).await.unwrap())
     }
 }
 
@@ -102,21 +102,21 @@ fn a_second_pass_only_needs_the_changed_pieces() {
         let first = [guest.in_place().await];
         let parent = store(&repository, &first, None).await.unwrap().id;
 
-        let mut shadow = guest.shadow_after(&first[0]);
+        let mut live_copy = guest.live_copy_after(&first[0]);
         guest.write(0, 2);
         guest.write(1, 2);
-        guest.update(&mut shadow).await;
+        guest.update(&mut live_copy).await;
         guest.write(0, 0);
         guest.write(1, 3);
         guest.write(4, 3);
         fs::write(guest.directory.join("nvram"), "new").unwrap();
-        let second = [guest.finish(&mut shadow).await];
-        assert_eq!(values(shadow.directory()), [0, 3, 0, 0, 3]);
+        let second = [guest.finish(&mut live_copy).await];
+        assert_eq!(values(live_copy.directory()), [0, 3, 0, 0, 3]);
 
         (0..PLACES.len()).for_each(|place| guest.write(place, 4));
         let stored = store(&repository, &second, Some(&parent)).await.unwrap();
         assert_eq!(stored.problems, [""; 0]);
-        shadow.delete().await.unwrap();
+        live_copy.delete().await.unwrap();
 
         let saved = Saved { repository, id: stored.id, tree: "instance".into(), disk_bytes: None };
         let copy = Volume::custom("default", "copy");
@@ -140,34 +140,34 @@ fn a_second_pass_fails_without_its_first_one() {
         let mut guest = Guest::new(&sandbox).await;
         let first = guest.in_place().await;
 
-        let mut shadow = guest.shadow_after(&first);
-        let second = [guest.finish(&mut shadow).await];
+        let mut live_copy = guest.live_copy_after(&first);
+        let second = [guest.finish(&mut live_copy).await];
         let error = store(&repository, &second, Some("0123456789abcdef")).await.unwrap_err();
         assert!(error.to_string().contains("has lost its first pass"), "{error}");
 
-        shadow.delete().await.unwrap();
+        live_copy.delete().await.unwrap();
         assert!(is_empty(&guest.pool.path().join(".new")));
     });
 }
 
 #[test]
-fn a_shadow_copies_everything_after_unknown_changes() {
-    inside("pieces::a_shadow_copies_everything_after_unknown_changes", |sandbox| async move {
+fn a_live_copy_copies_everything_after_unknown_changes() {
+    inside("pieces::a_live_copy_copies_everything_after_unknown_changes", |sandbox| async move {
         let mut guest = Guest::new(&sandbox).await;
         let first = guest.in_place().await;
-        let mut shadow = guest.shadow_after(&first);
+        let mut live_copy = guest.live_copy_after(&first);
 
         for value in [2, 0] {
             guest.write(1, value);
             guest.changes.clear();
             guest.versions = Versions::new(Timestamp::from_second(value as i64 + 1).unwrap());
-            shadow.update(None, &guest.versions).await.unwrap();
-            assert_eq!(values(shadow.directory()), [1, value, 1, 1, 0]);
+            live_copy.update(None, &guest.versions).await.unwrap();
+            assert_eq!(values(live_copy.directory()), [1, value, 1, 1, 0]);
         }
 
         guest.write(3, 5);
-        guest.update(&mut shadow).await;
-        assert_eq!(values(shadow.directory()), [1, 0, 1, 5, 0]);
+        guest.update(&mut live_copy).await;
+        assert_eq!(values(live_copy.directory()), [1, 0, 1, 5, 0]);
     });
 }
 

@@ -10,7 +10,7 @@ use base::id::{InstanceId, PointId, TemporaryId};
 use host::storage::{self, Error, Pool, found, volumes};
 use tokio::io::AsyncReadExt;
 use volumes::Origin;
-use volumes::replica::{self, Capture, Format, Part, Source, Store};
+use volumes::replica::{self, Capture, Format, SectionHeader, Source, Store};
 
 use crate::contents::{AWKWARD, Fixture, kept, snapshot};
 use crate::mapper::Mapper;
@@ -28,7 +28,7 @@ pub(crate) struct Link<'a> {
     pub(crate) to: &'a Pool,
 }
 
-type Sections = Vec<(Part, Vec<u8>)>;
+type Sections = Vec<(SectionHeader, Vec<u8>)>;
 
 impl Link<'_> {
     async fn begin(self, source: Source, number: i64, base: Option<i64>) -> Capture {

@@ -7,7 +7,7 @@ pub mod credentials;
 pub mod inventory;
 mod local;
 mod outage;
-pub mod patience;
+pub mod quorum_wait;
 pub mod request_log;
 pub mod sql;
 pub mod staleness;
@@ -197,7 +197,7 @@ impl Database {
 
     async fn write_erased(&self, work: &Work<'_>) -> Result<Erased> {
         self.require_supported()?;
-        let db = self.replica().for_work_since(patience::begun());
+        let db = self.replica().for_work_since(quorum_wait::begun());
         match db.write(work).await {
             Err(error) if needs_missing_step(&error) => Err(upgrade_unfinished()),
             Err(error) => Err(outage::explain(&db, error, Action::Write).await),
@@ -230,7 +230,7 @@ impl Database {
     }
 
     async fn read_erased(&self, work: &Work<'_>) -> Result<Erased> {
-        let db = self.replica().for_work_since(patience::begun());
+        let db = self.replica().for_work_since(quorum_wait::begun());
         if !staleness::is_stale() {
             match db.read(work).await {
                 Err(error) if outage::is_outage(&error) => {

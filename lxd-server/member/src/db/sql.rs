@@ -13,7 +13,7 @@ use std::fmt::Write;
 
 /// The part of a database to dump.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Part {
+pub enum DumpScope {
     Schema,
     All,
 }
@@ -69,16 +69,16 @@ pub async fn execute_local(local: &Local, nodes: &[RaftNode], sql: &str) -> Resu
 }
 
 /// Dumps the replicated database from this member's replica, which needs no quorum.
-pub async fn dump_global(db: &Database, part: Part) -> Result<String> {
+pub async fn dump_global(db: &Database, part: DumpScope) -> Result<String> {
     db.read_local(|tx| dump(tx, part)).await
 }
 
 /// Dumps the local database.
-pub async fn dump_local(local: &Local, part: Part) -> Result<String> {
+pub async fn dump_local(local: &Local, part: DumpScope) -> Result<String> {
     local.transaction(move |tx| Ok(dump(tx, part))).await?.context("use the local database")?
 }
 
-fn dump(tx: &mut Tx<'_>, part: Part) -> Result<String> {
+fn dump(tx: &mut Tx<'_>, part: DumpScope) -> Result<String> {
     let tables: Vec<(String, String)> = tx
         .fetch_all(sqlx::query_as(
             "SELECT name, sql FROM sqlite_schema
@@ -89,7 +89,7 @@ fn dump(tx: &mut Tx<'_>, part: Part) -> Result<String> {
     let mut text = "PRAGMA foreign_keys=OFF;\nBEGIN TRANSACTION;\n".to_owned();
     for (name, create) in &tables {
         let _ = writeln!(text, "{create};");
-        if part == Part::All {
+        if part == DumpScope::All {
             rows(tx, name, &mut text)?;
         }
     }
@@ -213,15 +213,15 @@ mod tests {
                    INSERT INTO t VALUES (1, 0.1, x'00ff'), (2, 1e300, NULL);
                    INSERT INTO config VALUES ('it''s', 'two\nlines')";
         execute_local(&first, &[], sql).await.unwrap();
-        let text = dump_local(&first, Part::All).await.unwrap();
+        let text = dump_local(&first, DumpScope::All).await.unwrap();
         let (_dir, second) = local().await;
-        let fresh = dump_local(&second, Part::Schema).await.unwrap();
+        let fresh = dump_local(&second, DumpScope::Schema).await.unwrap();
         assert!(!fresh.contains("_sqlx_migrations") && !fresh.contains("INSERT"), "{fresh}");
         let drop = "DROP TABLE config; DROP TABLE replica; DROP TABLE members; DROP TABLE jobs;
                     DROP TABLE instances";
         execute_local(&second, &[], drop).await.unwrap();
         let body = text.split_once("BEGIN TRANSACTION;").unwrap().1;
         execute_local(&second, &[], body.strip_suffix("COMMIT;\n").unwrap()).await.unwrap();
-        assert_eq!(dump_local(&second, Part::All).await.unwrap(), text);
+        assert_eq!(dump_local(&second, DumpScope::All).await.unwrap(), text);
     }
 }

@@ -12,7 +12,7 @@ pub use job::Job;
 pub use locks::{Locked, Object};
 
 use crate::context::Context;
-use crate::db::{Local, patience};
+use crate::db::{Local, quorum_wait};
 use crate::error::Result;
 use futures::FutureExt;
 use job::Record;
@@ -40,7 +40,7 @@ use unfinished::Unfinished;
 /// - **Unfinished jobs.** If an undo action fails, the job stays in `local.db` and is retried after a pause, at the
 ///   next start, and before the next job on the same objects. That job reports the reason if the retry fails. Actions
 ///   are only removed from the record after they have succeeded.
-/// - **Outages.** Steps wait for a lost quorum ([`patience`]). A rollback does not, because it is retried.
+/// - **Outages.** Steps wait for a lost quorum ([`quorum_wait`]). A rollback does not, because it is retried.
 /// - **Cancellation** takes effect between two steps and rolls the job back ([`Job::follow`]). Steps are never
 ///   interrupted.
 ///
@@ -80,13 +80,13 @@ impl Jobs {
         let locked = self.lock_after_unfinished(ctx, &objects).boxed().await?;
         let record = Record::new(description, objects);
         let mut job = Job::new(self.clone(), ctx.clone(), record, locked);
-        let done = match patience::grant(steps(&mut job)).await {
+        let done = match quorum_wait::grant(steps(&mut job)).await {
             Ok(value) => job.end().await.map(|()| value),
             failed => failed,
         };
         match done {
             Ok(value) => Ok(value),
-            Err(error) => Err(patience::since(None, job.fail(error)).boxed().await),
+            Err(error) => Err(quorum_wait::since(None, job.fail(error)).boxed().await),
         }
     }
 

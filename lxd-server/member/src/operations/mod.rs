@@ -25,7 +25,7 @@ use sockets::{Expected, Socket, Sockets};
 pub use work::Progress;
 
 use crate::access::Permit;
-use crate::db::patience;
+use crate::db::quorum_wait;
 use crate::error::{Error, Kind, Result};
 use crate::events::Events;
 use base::{clock, limits};
@@ -138,7 +138,7 @@ impl Operations {
         let progress = Progress::new(self.0.events.clone(), entry.clone());
         progress.set_status(StatusCode::Running);
         let running = entry.state.borrow().clone();
-        let work = cancellable(entry.cancel.clone(), patience::grant(work(progress.clone())));
+        let work = cancellable(entry.cancel.clone(), quorum_wait::grant(work(progress.clone())));
         let registry = self.clone();
         let id = running.id;
         let starting = STARTING.try_with(mpsc::Sender::clone).ok();

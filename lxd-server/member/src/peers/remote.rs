@@ -1,7 +1,7 @@
 //! Requests to another member, or to a member of a cluster that this host is about to join.
 
 use super::ConnectError;
-use crate::db::patience;
+use crate::db::quorum_wait;
 use crate::error::{Error, ErrorContext, Kind, Result};
 use crate::tls::{self, KeyPair};
 use base::limits;
@@ -211,8 +211,10 @@ impl Remote {
 
     fn request(&self, method: Method, path: &str) -> reqwest::RequestBuilder {
         let request = self.client.request(method, format!("https://{}{path}", self.address));
-        match patience::begun() {
-            Some(begun) => request.header(patience::AGE, begun.elapsed().as_millis().to_string()),
+        match quorum_wait::begun() {
+            Some(begun) => {
+                request.header(quorum_wait::AGE, begun.elapsed().as_millis().to_string())
+            }
             None => request,
         }
     }

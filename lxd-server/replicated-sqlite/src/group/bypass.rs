@@ -29,7 +29,7 @@ pub(crate) async fn run(member: Parts) {
 async fn bypass_repeatedly(member: &Parts) {
     for turn in 0.. {
         // After a partition, the link to the leader may be the last to return. After a bypass, the election takes time.
-        sleep(patience(member)).await;
+        sleep(silence_max(member)).await;
 
         loop {
             let next = next_check(member);
@@ -99,9 +99,9 @@ fn is_bad(member: &Parts, contact: &Contact) -> bool {
 
 /// Returns the time from which a link is bad if it stays silent.
 fn bad_from(member: &Parts, contact: &Contact) -> Instant {
-    contact.silent_since() + patience(member)
+    contact.silent_since() + silence_max(member)
 }
 
-fn patience(member: &Parts) -> Duration {
+fn silence_max(member: &Parts) -> Duration {
     SILENCES * member.links.pace().silence()
 }

@@ -18,7 +18,7 @@ use std::path::Path;
 const TAIL: usize = 256;
 
 /// The content of a log.
-pub(super) struct Contents {
+pub(super) struct LogSummary {
     pub(super) vote: Option<Ballot>,
     pub(super) purged: Option<Position>,
     /// The last entry, purged or not.
@@ -32,7 +32,7 @@ pub(super) struct Contents {
     pub(super) tail: VecDeque<(usize, Entry)>,
 }
 
-impl Contents {
+impl LogSummary {
     pub(super) fn mark(&self) -> HighWaterMark {
         HighWaterMark { vote: self.vote, last: self.last, boot: self.boot, committed: 0 }
     }
@@ -58,7 +58,7 @@ impl Contents {
 ///
 /// # Errors
 /// `Lost` if anything in it is damaged; another error if the disk cannot be read.
-pub(super) async fn read(connection: &mut Connection) -> Result<Contents, Error> {
+pub(super) async fn read(connection: &mut Connection) -> Result<LogSummary, Error> {
     contents(connection).await.map_err(lost)
 }
 
@@ -81,14 +81,14 @@ pub(super) fn lost(error: sqlx::Error) -> Error {
     Error::Lost(format!("the log is damaged ({error})"))
 }
 
-async fn contents(connection: &mut Connection) -> sqlx::Result<Contents> {
+async fn contents(connection: &mut Connection) -> sqlx::Result<LogSummary> {
     let verdict = connection.check().await?;
     if verdict != "ok" {
         return Err(damaged(&verdict));
     }
     let tx = &mut connection.tx();
     let purged = meta(tx, Meta::Purged)?;
-    let mut contents = Contents {
+    let mut contents = LogSummary {
         vote: meta(tx, Meta::Vote)?,
         purged,
         last: purged,

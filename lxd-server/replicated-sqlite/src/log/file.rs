@@ -3,7 +3,7 @@
 use crate::codec::{Ballot, Position, seal};
 use crate::error::{Error, io};
 use crate::files;
-use crate::log::check::{self, Contents, lost};
+use crate::log::check::{self, LogSummary, lost};
 use crate::log::format::{Meta, SCHEMA, StateSeal};
 use crate::log::high_water_mark::{HighWaterMark, MarkFile};
 use crate::metrics::Recorder;
@@ -74,7 +74,7 @@ pub(super) struct LogFile {
 ///
 /// # Errors
 /// `Lost` if it is damaged, missing or older than it was.
-pub(super) async fn open(dir: &Path) -> Result<(LogFile, Contents), Error> {
+pub(super) async fn open(dir: &Path) -> Result<(LogFile, LogSummary), Error> {
     let path = files::log(dir);
     if !path.exists() && files::has_member_files(dir)? {
         return Err(Error::Lost("the log is missing".to_owned()));

@@ -5,7 +5,7 @@
 
 use crate::codec::{Ballot, Position, Record, seal, unseal};
 use crate::error::io;
-use crate::log::check::Contents;
+use crate::log::check::LogSummary;
 use crate::log::file::{self, Extent, Operation};
 use crate::log::format::{ENTRY, StateSeal};
 use crate::metrics::Recorder;
@@ -101,7 +101,7 @@ impl LogStore {
     ) -> std::result::Result<(Self, LastRun), crate::Error> {
         let (file, contents) = file::open(dir).await?;
         let mark = contents.mark();
-        let Contents { vote, purged, generation, boot, seal, bytes, tail, .. } = contents;
+        let LogSummary { vote, purged, generation, boot, seal, bytes, tail, .. } = contents;
         let boot = boot + 1;
         let purged = purged.map(LogId::from);
         let mut memory = Memory { vote: vote.map(Vote::from), purged, ..Memory::default() };

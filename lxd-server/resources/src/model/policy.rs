@@ -13,7 +13,7 @@ use lxd_member::db::{Database, Tx};
 use lxd_member::error::{Error, Result};
 use shared_api::config::project::is_restricted;
 use shared_api::config::restrictions::{
-    self, GROUPS, RESTRICTED, Restrictions, Subject, Violation,
+    self, CheckedObject, GROUPS, RESTRICTED, Restrictions, Violation,
 };
 use shared_api::paths;
 
@@ -170,7 +170,7 @@ fn violations(tx: &mut Tx<'_>, project: &Project) -> Result<Vec<Violation>> {
         return Ok(all);
     }
     let members = members::list(tx)?;
-    let misplaced = |subject: Subject<'_>, node: MemberId| {
+    let misplaced = |subject: CheckedObject<'_>, node: MemberId| {
         let member =
             members.iter().find(|member| member.id == node && member.name != STANDALONE)?;
         let violation = rules.check_member(&member.groups).err()?;
@@ -178,7 +178,7 @@ fn violations(tx: &mut Tx<'_>, project: &Project) -> Result<Vec<Violation>> {
     };
     for profile in profiles::list(tx, project.id)? {
         all.extend(rules.violations(
-            Subject::Profile(&profile.name),
+            CheckedObject::Profile(&profile.name),
             &profile.config,
             &profile.devices,
         ));
@@ -186,13 +186,13 @@ fn violations(tx: &mut Tx<'_>, project: &Project) -> Result<Vec<Violation>> {
     let mut rows = instance_table::in_project(tx, &project.name)?;
     rows.retain(|row| row.state != State::Deleting);
     for found in expand::expand_all(tx, rows)? {
-        let subject = Subject::instance(found.row.kind, &found.row.name);
+        let subject = CheckedObject::instance(found.row.kind, &found.row.name);
         all.extend(rules.violations(subject, &found.config, &found.devices));
         all.extend(rules.forbidden_schedules(subject, &found.config));
         all.extend(misplaced(subject, found.row.node));
     }
     for volume in volumes::in_project(tx, &project.name)? {
-        let subject = Subject::Volume(&volume.name);
+        let subject = CheckedObject::Volume(&volume.name);
         all.extend(rules.forbidden_schedules(subject, &volume.config));
         all.extend(misplaced(subject, volume.node));
     }

@@ -22,7 +22,7 @@ use shared_api::config::device::get;
 use shared_api::config::placement::GROUP;
 use shared_api::config::project::is_restricted;
 use shared_api::config::protect::{Backups, POLICY, TARGET, enforce, is_group_key, supply};
-use shared_api::config::restrictions::Subject;
+use shared_api::config::restrictions::CheckedObject;
 use shared_api::config::{Key, Map, instance, volume};
 use shared_api::paths;
 use shared_api::volumes::CUSTOM;
@@ -105,19 +105,19 @@ impl Policies {
         let mut keys = Map::new();
         let mut binding = Vec::new();
         for id in group.ids.iter().rev() {
-            let mut mate = match supplied.iter().find(|one| one.row.id == *id) {
+            let mut other = match supplied.iter().find(|one| one.row.id == *id) {
                 Some(known) => known.clone(),
                 None => expand::by_id(tx, *id)?,
             };
-            self.supply(&mate.row.project, &mut mate.config, instance::KEYS);
+            self.supply(&other.row.project, &mut other.config, instance::KEYS);
 
             // The last policy decides the target, so that of the project stays at the end.
-            let own = self.binding(&mate.row.project, &mate.config);
+            let own = self.binding(&other.row.project, &other.config);
             binding.retain(|name| !own.contains(name));
             binding.extend(own);
 
-            mate.config.retain(|key, value| is_group_key(key) && !value.is_empty());
-            keys.extend(mate.config);
+            other.config.retain(|key, value| is_group_key(key) && !value.is_empty());
+            keys.extend(other.config);
         }
 
         self.enforce(&binding, &mut keys);
@@ -288,7 +288,7 @@ pub fn check_schedules(
     tx: &mut Tx<'_>,
     who: &Caller,
     project: &str,
-    subject: Subject<'_>,
+    subject: CheckedObject<'_>,
     keys: &Map,
 ) -> Result<()> {
     if who.is_admin() {
@@ -355,8 +355,8 @@ impl SharedKeys {
     fn pass_on(&self, tx: &mut Tx<'_>, leaver: Option<InstanceId>) -> Result<()> {
         for heir in self.ids.iter().copied().filter(|id| Some(*id) != leaver) {
             let found = expand::by_id(tx, heir)?;
-            let mates = Together::of(tx, &found)?.ids;
-            if self.ids.iter().all(|id| mates.contains(id)) {
+            let rest_of_group = Together::of(tx, &found)?.ids;
+            if self.ids.iter().all(|id| rest_of_group.contains(id)) {
                 return Ok(());
             }
 

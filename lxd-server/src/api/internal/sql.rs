@@ -7,12 +7,12 @@ use crate::http::extract::{Body, Query};
 use crate::http::respond::Sync;
 use lxd_control::cluster;
 use lxd_member::context::Context;
-use lxd_member::db::sql::{self as db, Part};
+use lxd_member::db::sql::{self as db, DumpScope};
 use lxd_member::error::{Error, Result};
 
 /// Returns a dump of a database, or only its schema with `?schema=1`.
 pub(super) async fn get(State(ctx): State<Context>, query: Query) -> Result<Sync<sql::Dump>> {
-    let part = if query.is_set("schema") { Part::Schema } else { Part::All };
+    let part = if query.is_set("schema") { DumpScope::Schema } else { DumpScope::All };
     let text = match query.get("database") {
         Some("local") => db::dump_local(&ctx.local, part).await?,
         Some("global") => db::dump_global(&ctx.db, part).await?,

@@ -19,7 +19,7 @@ use lxd_member::access::Action;
 use lxd_member::context::Context;
 use lxd_member::error::Result;
 use lxd_workloads::data::stored::Arriving;
-use lxd_workloads::volumes::{self, Subject};
+use lxd_workloads::volumes::{self, NamedVolume};
 
 pub(super) fn routes() -> Router {
     Router::new(Scope::Project)
@@ -47,7 +47,7 @@ pub(super) async fn restore(
 ) -> Result<Operation> {
     let (parts, body) = request.into_parts();
     let name = parts.headers.get("x-lxd-name").and_then(|name| name.to_str().ok());
-    let subject = Subject { name: name.unwrap_or_default(), ..target.subject() };
+    let subject = NamedVolume { name: name.unwrap_or_default(), ..target.subject() };
     let has_type = |name: &str| parts.headers.get("x-lxd-type").is_some_and(|kind| kind == name);
     if has_type(UploadType::Disk.name()) {
         let body = Arriving::new(extract::stream(body));

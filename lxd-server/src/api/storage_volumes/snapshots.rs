@@ -18,7 +18,7 @@ use crate::http::routing::{Router, Scope, get, post, put};
 use lxd_member::access::{Action, Permit, authorize};
 use lxd_member::context::Context;
 use lxd_member::error::Result;
-use lxd_workloads::volumes::{self, Subject};
+use lxd_workloads::volumes::{self, NamedVolume};
 
 /// A change of a snapshot. PATCH keeps missing fields.
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -45,7 +45,7 @@ async fn list(target: VolumeRequest, State(ctx): State<Context>, query: Query) -
     let found = volumes::list_snapshots(&ctx, target.subject()).await?;
     if !query.recursive() {
         // pylxd takes the rest of a URL for the name, so these have no query.
-        let Subject { pool, kind, name, .. } = target.subject();
+        let NamedVolume { pool, kind, name, .. } = target.subject();
         let urls =
             found.iter().map(|one| paths::storage_volume_snapshot(pool, kind, name, &one.name));
         return Ok(Sync(urls.collect::<Vec<_>>()).into_response());

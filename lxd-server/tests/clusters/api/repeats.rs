@@ -193,7 +193,7 @@ async fn repeated_request_joins_the_running_one() {
         tower::ServiceExt::oneshot(router, request.body(body).unwrap())
     };
     let first = tokio::spawn(ask(router.clone()));
-    let dump = async || sql::dump_global(&ctx.db, sql::Part::All).await.unwrap();
+    let dump = async || sql::dump_global(&ctx.db, sql::DumpScope::All).await.unwrap();
     let mut applied = 0;
     while !dump().await.contains("INSERT INTO requests VALUES") {
         applied = ctx.db.replica().applied_after(applied).await;
@@ -237,7 +237,7 @@ async fn repeated_invitation_returns_the_same_token_and_stores_its_secret_once()
     }
     let password = r#"PATCH /1.0 {"config":{"core.trust_password":"sekret"}}"#;
     assert_eq!(server.keyed("k2", password).await.status, 200);
-    let dump = sql::dump_global(&server.ctx.db, sql::Part::All).await.unwrap();
+    let dump = sql::dump_global(&server.ctx.db, sql::DumpScope::All).await.unwrap();
     assert_eq!(dump.matches(secret).count(), 1);
     assert_eq!(dump.matches("sekret").count(), 0);
     let url = format!("DELETE /1.0/operations/{}", operation["id"].as_str().unwrap());

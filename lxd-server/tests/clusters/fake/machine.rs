@@ -14,7 +14,7 @@ use async_trait::async_trait;
 use base::id::InstanceId;
 use host::instance::MachineSize;
 use host::instance::{Blueprint, Error, Instance, Machines, Runtime};
-use machines::writes::{Contents, Write};
+use machines::writes::{RangeData, Write};
 use machines::{Changes, Cursor, Mark, Request, State};
 use serde_json::{Value, json};
 use shared_api::config::hardware::Platform;
@@ -165,7 +165,7 @@ impl Guest {
 impl Mirror {
     fn send(&self, disk: &Path, offset: u64, data: &[u8]) {
         let disk = self.disks.iter().position(|file| file == disk).unwrap().try_into().unwrap();
-        let batch = Write { disk, offset, contents: Contents::Data(data) }.header().to_bytes();
+        let batch = Write { disk, offset, contents: RangeData::Data(data) }.header().to_bytes();
 
         // Without a daemon, the write waits until it is released.
         let length = u32::try_from(batch.len()).unwrap().to_be_bytes();

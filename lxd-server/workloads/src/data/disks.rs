@@ -6,10 +6,10 @@
 use super::shared;
 use base::clock;
 use base::id::{InstanceId, VolumeId};
-use base::limits::{PRECOPY_ROUNDS_MAX, SHADOW_ROUND_GOAL};
+use base::limits::{LIVE_COPY_ROUND_GOAL, PRECOPY_ROUNDS_MAX};
 use host::instance::{Changes, Cursor, Machine};
 use host::storage::volumes::pieces::{Layout, Versions};
-use host::storage::volumes::{Shadow, Volume, block};
+use host::storage::volumes::{LiveCopy, Volume, block};
 use host::storage::{self, Pool};
 use jiff::Timestamp;
 use lxd_member::context::Context;
@@ -35,13 +35,13 @@ pub struct Disk<'a> {
     ctx: &'a Context,
     source: Source<'a>,
     history: History,
-    shadow: Option<Shadow>,
+    live_copy: Option<LiveCopy>,
 }
 
 /// A disk at the moment of a pause.
 pub struct Captured {
     pub versions: Versions,
-    pub shadow: Option<Shadow>,
+    pub live_copy: Option<LiveCopy>,
 }
 
 /// The changes of a disk up to its latest observation.
@@ -79,49 +79,49 @@ impl<'a> Disk<'a> {
     /// Begins a capture. A simultaneous one would make all changes unknown for both.
     pub fn new(ctx: &'a Context, source: Source<'a>) -> Self {
         let history = shared::state(ctx).disks.lock().remove(&source.id);
-        Self { ctx, source, history: history.unwrap_or_else(History::unknown), shadow: None }
+        Self { ctx, source, history: history.unwrap_or_else(History::unknown), live_copy: None }
     }
 
-    /// Adds a shadow for a pool that cannot copy at once. With a `base`, it only has the pieces that differ from that.
-    pub fn add_shadow(&mut self, base: Option<Layout>) -> Result<()> {
+    /// Adds a live copy for a pool that cannot copy at once. With a `base`, it only has the pieces that differ from that.
+    pub fn add_live_copy(&mut self, base: Option<Layout>) -> Result<()> {
         let Source { pool, volume, .. } = self.source;
-        self.shadow = Some(Shadow::new(pool, volume, base).map_err(failed)?);
+        self.live_copy = Some(LiveCopy::new(pool, volume, base).map_err(failed)?);
         Ok(())
     }
 
-    pub fn has_shadow(&self) -> bool {
-        self.shadow.is_some()
+    pub fn has_live_copy(&self) -> bool {
+        self.live_copy.is_some()
     }
 
-    /// Completes the capture. The users must be paused, unless the disk has no shadow and is only read for a first pass.
+    /// Completes the capture. The users must be paused, unless the disk has no live copy and is only read for a first pass.
     pub async fn finish(mut self) -> Result<Captured> {
         let changes = self.take_changes().await?;
-        if let Some(shadow) = &mut self.shadow {
-            shadow.update(changes, &self.history.versions).await.map_err(failed)?;
-            shadow.complete().await.map_err(failed)?;
+        if let Some(live_copy) = &mut self.live_copy {
+            live_copy.update(changes, &self.history.versions).await.map_err(failed)?;
+            live_copy.complete().await.map_err(failed)?;
         }
 
-        let Self { ctx, source, history, shadow } = self;
+        let Self { ctx, source, history, live_copy } = self;
         let versions = history.versions.clone();
 
         let mut all = shared::state(ctx).disks.lock();
         all.insert(source.id, history);
         all.retain(|_, history| history.is_continued(ctx));
-        Ok(Captured { versions, shadow })
+        Ok(Captured { versions, live_copy })
     }
 
     async fn round(&mut self) -> Result<()> {
         self.source.write_back().await?;
-        if self.shadow.is_none() {
+        if self.live_copy.is_none() {
             return Ok(());
         }
 
         let changes = self.take_changes().await?;
         // The next changes will be unknown as well, so the pause has to copy everything.
         let is_futile = self.history.position == Position::Unknown;
-        if let Some(shadow) = self.shadow.as_mut().filter(|_| !is_futile) {
-            shadow.update(changes, &self.history.versions).await.map_err(failed)?;
-            shadow.write_back().await.map_err(failed)?;
+        if let Some(live_copy) = self.live_copy.as_mut().filter(|_| !is_futile) {
+            live_copy.update(changes, &self.history.versions).await.map_err(failed)?;
+            live_copy.write_back().await.map_err(failed)?;
         }
         Ok(())
     }
@@ -180,7 +180,7 @@ pub async fn catch_up(disks: &mut BTreeMap<VolumeId, Disk<'_>>) -> Result<()> {
             disk.round().await?;
         }
 
-        if started.elapsed() < SHADOW_ROUND_GOAL {
+        if started.elapsed() < LIVE_COPY_ROUND_GOAL {
             break;
         }
     }

@@ -10,7 +10,7 @@ use futures::stream::BoxStream;
 use host::export::{self, Source};
 use host::image::Error as ArchiveError;
 use host::storage::Pool;
-use host::storage::volumes::{self, Claim, Limits, Part, Quota};
+use host::storage::volumes::{self, BackupPart, Claim, Limits, Quota};
 use lxd_member::context::Context;
 use lxd_member::error::{Error, ErrorContext, Result};
 use lxd_member::peers::streams::CHUNK_BYTES;
@@ -77,7 +77,7 @@ impl Foreign {
         &self,
         pool: &Pool,
         claim: &Claim,
-        parts: &[Part],
+        parts: &[BackupPart],
         quota: Quota,
         id: TemporaryId,
     ) -> Result<()> {

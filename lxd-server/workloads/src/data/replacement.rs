@@ -6,7 +6,7 @@ use super::claims::{self, User, error};
 use super::download::Download;
 use super::migration::OfferedVolume;
 use super::original::Original;
-use super::snapshots::Contents;
+use super::snapshots::SnapshotContents;
 use base::failpoint::reached;
 use base::id::{InstanceId, SnapshotId, VolumeId};
 use host::storage::volumes::{self, Claim, Limits, Quota, Volume, temporary};
@@ -30,11 +30,11 @@ pub struct Replacement {
     #[serde(default)]
     id: Option<VolumeId>,
     /// The temporary snapshot with the new files.
-    files: Contents,
+    files: SnapshotContents,
     /// The limit of the volume in bytes.
     size: Option<u64>,
     new: Vec<Snapshot<Value>>,
-    outdated: Vec<Contents>,
+    outdated: Vec<SnapshotContents>,
     /// The instance whose root disk gets its size afterwards.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     instance: Option<InstanceId>,
@@ -113,7 +113,7 @@ impl Replacement {
         let contents = |id, name| {
             let pool = pool.name.to_string();
             let volume = volume.clone();
-            Contents { id, pool, volume, name }
+            SnapshotContents { id, pool, volume, name }
         };
 
         let new = serde_json::to_value(new).and_then(serde_json::from_value);
@@ -198,7 +198,7 @@ impl Replacement {
 
     /// Checks that the received files fit into the volume.
     async fn check(&self, pool: &Pool) -> Result<()> {
-        let Contents { volume, name, .. } = &self.files;
+        let SnapshotContents { volume, name, .. } = &self.files;
         volumes::check_snapshot_size(pool, volume, name, self.size).await.map_err(error)
     }
 }

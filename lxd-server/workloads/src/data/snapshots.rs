@@ -22,7 +22,7 @@ use std::collections::BTreeMap;
 
 /// The contents of a snapshot of an instance or custom volume.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Contents {
+pub(crate) struct SnapshotContents {
     /// The id of the snapshot.
     pub(crate) id: SnapshotId,
     pub(crate) pool: String,
@@ -30,7 +30,7 @@ pub(crate) struct Contents {
     pub(crate) name: String,
 }
 
-impl Contents {
+impl SnapshotContents {
     pub(crate) fn new(instance: &Expanded, snapshot: &Snapshot) -> Self {
         let id = snapshot.id;
         let name = snapshot.name.clone();
@@ -85,17 +85,17 @@ impl Target {
         Source { id: row.id, pool, volume: claim.volume_name(), is_block: row.is_block, users }
     }
 
-    /// Copies the files, or completes the shadow of `disk`. The users must be paused.
+    /// Copies the files, or completes the live copy of `disk`. The users must be paused.
     async fn copy(&self, disk: Option<Disk<'_>>) -> Result<Draft> {
         let Self { id, name, pool, claim, .. } = self;
-        let shadow = match disk {
-            Some(disk) => disk.finish().await?.shadow,
+        let live_copy = match disk {
+            Some(disk) => disk.finish().await?.live_copy,
             None => None,
         };
 
         let origin = Origin::Volume(claim.volume_name());
-        let draft = match shadow {
-            Some(shadow) => Draft::of_shadow(pool, claim, name, shadow),
+        let draft = match live_copy {
+            Some(live_copy) => Draft::of_live_copy(pool, claim, name, live_copy),
             None => Draft::new(pool, claim, Some(name), origin, id.temporary()).await,
         };
         draft.map_err(|error| host_error(&error))
@@ -111,7 +111,7 @@ pub(crate) async fn take(
 ) -> Result<()> {
     let pools = Vec::from_iter(targets.iter().map(|target| target.pool.clone()));
     require_room(targets).await?;
-    let mut disks = Box::pin(shadowed_disks(ctx, targets, users)).await?;
+    let mut disks = Box::pin(live_copyed_disks(ctx, targets, users)).await?;
 
     let mut drafts = Vec::new();
     let copy = async {
@@ -144,8 +144,8 @@ async fn require_room(targets: &[Target]) -> Result<()> {
     Ok(())
 }
 
-/// Prepares the disks of running machines for a pause, and returns those whose pools need a shadow.
-async fn shadowed_disks<'a>(
+/// Prepares the disks of running machines for a pause, and returns those whose pools need a live copy.
+async fn live_copyed_disks<'a>(
     ctx: &'a Context,
     targets: &'a [Target],
     users: &'a [InstanceId],
@@ -162,7 +162,7 @@ async fn shadowed_disks<'a>(
         }
 
         let mut disk = Disk::new(ctx, source);
-        disk.add_shadow(None)?;
+        disk.add_live_copy(None)?;
         all.insert(source.id, disk);
     }
 
@@ -171,7 +171,7 @@ async fn shadowed_disks<'a>(
 
 /// The rollback of a snapshot in the jobs of an older release. Its record has no claim, so the data stays.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct RemoveSnapshot(Contents);
+pub struct RemoveSnapshot(SnapshotContents);
 
 impl Undo for RemoveSnapshot {
     const NAME: &'static str = "roll back snapshot";
@@ -185,10 +185,10 @@ impl Undo for RemoveSnapshot {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct DeleteSnapshot {
     #[serde(flatten)]
-    pub(crate) contents: Contents,
+    pub(crate) contents: SnapshotContents,
     /// The snapshots of attached volumes that are deleted with that of an instance.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) attached: Vec<Contents>,
+    pub(crate) attached: Vec<SnapshotContents>,
 }
 
 impl Finish for DeleteSnapshot {
@@ -200,7 +200,7 @@ impl Finish for DeleteSnapshot {
 
         let node = ctx.node.id();
         let deleted = |tx: &mut Tx<'_>| {
-            all.iter().try_for_each(|Contents { id, .. }| {
+            all.iter().try_for_each(|SnapshotContents { id, .. }| {
                 table::require_kept(tx, *id, node).and_then(|()| table::delete(tx, *id))
             })
         };
@@ -220,7 +220,7 @@ impl Finish for DeleteSnapshot {
 /// Renames a snapshot.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct RenameSnapshot {
-    contents: Contents,
+    contents: SnapshotContents,
     new: String,
 }
 
@@ -228,7 +228,7 @@ impl Finish for RenameSnapshot {
     const NAME: &'static str = "rename snapshot";
 
     async fn finish(self, ctx: &Context) -> Result<Outcome> {
-        let Self { contents: Contents { id, pool, volume, name }, new } = self;
+        let Self { contents: SnapshotContents { id, pool, volume, name }, new } = self;
         let pool = mounted_pool(ctx, &pool).await?;
         let node = ctx.node.id();
         if let Some(pool) = &pool {

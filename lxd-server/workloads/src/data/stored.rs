@@ -6,7 +6,7 @@ use super::exports;
 use base::limits;
 use futures::StreamExt;
 use futures::stream::{self, BoxStream};
-use host::image::foreign::{Archive, Contents, Data, Staging};
+use host::image::foreign::{Archive, Data, Staging, UploadedFiles};
 use lxd_member::context::Context;
 use lxd_member::error::{Error, Result};
 use lxd_resources::model::allowances::{self, Bound, Purpose};
@@ -73,9 +73,11 @@ impl Arriving {
     }
 
     /// Decompresses the upload of a disk into a sparse file, with the limits of [`Self::store`].
-    pub async fn store_disk(self, ctx: &Context, project: &str) -> Result<Contents> {
+    pub async fn store_disk(self, ctx: &Context, project: &str) -> Result<UploadedFiles> {
         let staging = staging(ctx, project, "disk").await?;
-        Contents::store_disk(self.into_data(), staging).await.map_err(|error| host_error(&error))
+        UploadedFiles::store_disk(self.into_data(), staging)
+            .await
+            .map_err(|error| host_error(&error))
     }
 
     /// Reads the archive of a virtual machine up to its description. Its files have the limits of [`Self::store`].

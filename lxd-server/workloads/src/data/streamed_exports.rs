@@ -4,7 +4,7 @@ use super::exports;
 use base::limits;
 use futures::StreamExt;
 use futures::stream::{self, BoxStream};
-use host::export::{self, Contents};
+use host::export::{self, NewExport};
 use lxd_member::context::Context;
 use lxd_member::error::{Error, ErrorContext, Result};
 use lxd_member::operations::{NewOperation, Progress};
@@ -45,7 +45,7 @@ impl Destination<'_> {
     pub(crate) async fn write(
         self,
         ctx: &Context,
-        contents: &Contents,
+        contents: &NewExport,
         compression: &Compression,
     ) -> Result<()> {
         let written = match self {

@@ -15,7 +15,7 @@ use lxd_resources::model::policy::Policy;
 use lxd_resources::model::root_disk::{self, RootDisk};
 use lxd_resources::model::{grants, projects};
 use shared_api::config::instance::EVACUATED_FROM;
-use shared_api::config::restrictions::Subject;
+use shared_api::config::restrictions::CheckedObject;
 use shared_api::config::usable::{self, Changes, changed};
 use shared_api::config::{Devices, Map, interface_names, machine, oci};
 use shared_api::instances::InstanceKind;
@@ -40,8 +40,9 @@ pub(super) fn check_update(policy: &Policy, old: &Expanded, new: &Expanded) -> R
     }
     usable::check_together(new.row.kind, &new.config, &new.devices, &devices)
         .map_err(Error::invalid)?;
-    policy
-        .check(|rules| rules.check_schedule(Subject::instance(new.row.kind, &new.row.name), &keys))
+    policy.check(|rules| {
+        rules.check_schedule(CheckedObject::instance(new.row.kind, &new.row.name), &keys)
+    })
 }
 
 /// Checks a new instance: its own keys and devices, and all together with those of its profiles.
@@ -56,7 +57,7 @@ pub(super) fn check_new(
     check_values(&oci::checkable(config, &own.config), &own.devices)?;
     check_own_keys(kind, config, &own.config)?;
     usable::check_together(kind, config, devices, devices).map_err(Error::invalid)?;
-    policy.check(|rules| rules.check_schedule(Subject::instance(kind, name), &own.config))
+    policy.check(|rules| rules.check_schedule(CheckedObject::instance(kind, name), &own.config))
 }
 
 /// Returns an error unless this member can run instances of a type.
@@ -146,12 +147,12 @@ pub(super) fn check_snapshots(
         check_privileges_of(kind, &config)?;
         grants::check(tx, who, project, Some(snapshot.volume.instance()), &devices)?;
         let name = format!("{name}/{}", snapshot.name);
-        policy.check(|rules| rules.check(Subject::instance(kind, &name), &config, &devices))
+        policy.check(|rules| rules.check(CheckedObject::instance(kind, &name), &config, &devices))
     })
 }
 
 /// Removes the `volatile.*` keys of a new instance that refer to the host, unless the client may set low-level keys.
-pub(super) fn drop_host_keys(policy: &Policy, subject: Subject<'_>, config: &mut Map) {
+pub(super) fn drop_host_keys(policy: &Policy, subject: CheckedObject<'_>, config: &mut Map) {
     if !policy.allows(|rules| rules.allows_low_level(subject)) {
         let is_of_host = |key: &str| key.starts_with("volatile.") && key.ends_with(".host_name");
         config.retain(|key, _| !is_of_host(key) && key != EVACUATED_FROM);

@@ -14,7 +14,7 @@ use lxd_member::access::Caller;
 use lxd_member::context::Context;
 use lxd_member::db::tables::instances::{self, Instance, State};
 use lxd_member::db::tables::members;
-use lxd_member::db::{Tx, patience};
+use lxd_member::db::{Tx, quorum_wait};
 use lxd_member::error::{Error, Kind, Result};
 use lxd_member::operations::NewOperation;
 use lxd_member::peers::lookup;
@@ -88,14 +88,14 @@ pub async fn change_all(
     };
 
     // Instances start and stop without a quorum, so waiting for one would only delay them.
-    operations.spawn(task, |_| patience::since(None, work))
+    operations.spawn(task, |_| quorum_wait::since(None, work))
 }
 
 impl StateChanges {
     /// Applies the changes that the member `sender` has delegated, and returns a line for each failure.
     pub async fn serve(&self, ctx: &Context, sender: Caller) -> Result<Vec<String>> {
         let who = sender.acting_for(self.author.clone());
-        patience::since(None, Box::pin(self.apply(ctx, &who))).await
+        quorum_wait::since(None, Box::pin(self.apply(ctx, &who))).await
     }
 
     /// Lets the owner of these instances apply the changes, and returns a line for each failure.

@@ -4,7 +4,7 @@
 use super::shared;
 use super::{addresses, available_pool, create, health, parents, ports, tenancy};
 use crate::replicas::mirror;
-use crate::volumes::{self, Subject, attach};
+use crate::volumes::{self, NamedVolume, attach};
 use base::id::InstanceId;
 use host::network::{self, InstanceRules};
 use lxd_member::access::Caller;
@@ -73,7 +73,7 @@ pub(super) async fn apply_changed(
 /// `unchanged` fails if the client has seen another version.
 pub async fn update_volume(
     ctx: &Context,
-    subject: Subject<'_>,
+    subject: NamedVolume<'_>,
     unchanged: impl Fn(&Volume) -> Result<()> + Sync,
     edit: Edit<VolumePut, volumes::Patch>,
 ) -> Result<()> {

@@ -24,7 +24,7 @@ use lxd_resources::networks::targets;
 use serde::Deserialize;
 use shared_api::architecture::Architecture;
 use shared_api::config::hardware::{self as hardware_keys, Platform};
-use shared_api::config::restrictions::Subject;
+use shared_api::config::restrictions::CheckedObject;
 use shared_api::config::usable::{self, Changes};
 use shared_api::config::{self, Devices, Map, interface_names, oci};
 use shared_api::instances::InstancePut;
@@ -217,7 +217,7 @@ pub(super) fn checked(
     let is_refreshed = identities::keep_own(tx, &present.row, &mut row.config)?;
     root_disk::keep_record(&mut row.config, &present.row.config);
     hardware_keys::keep(&mut row.config, &present.row.config);
-    let subject = Subject::instance(row.kind, &row.name);
+    let subject = CheckedObject::instance(row.kind, &row.name);
     let policy = Policy::of(tx, who, &row.project)?;
     policy.check(|rules| rules.check_volatile(subject, &present.row.config, &row.config))?;
     oci::follow_image(&mut row.config, is_application(&present.row.config));

@@ -35,7 +35,7 @@ use lxd_resources::model::root_disk;
 use lxd_resources::networks::targets::{self, Interfaces};
 use lxd_resources::pools::{self, mounted_pool, no_pool};
 use shared_api::architecture::Architecture;
-use shared_api::config::restrictions::{Former, Subject};
+use shared_api::config::restrictions::{CheckedObject, Former};
 use shared_api::config::{Devices, Map, device, effect, instance};
 use shared_api::instances::InstanceKind;
 use shared_api::instances::InstancesPost;
@@ -331,7 +331,7 @@ pub(super) fn check_rules(
 ) -> Result<()> {
     effect::check(kind, config, devices).map_err(Error::invalid)?;
 
-    let subject = Subject::instance(kind, name);
+    let subject = CheckedObject::instance(kind, name);
     policy.check(|rules| match former {
         Some(former) => rules.check_change(subject, former, config, devices),
         None => rules.check(subject, config, devices),

@@ -4,10 +4,10 @@ use super::create::{Draft, Origin, build};
 use super::disk_import::{Import, announce, check};
 use super::{admission, foreign, task};
 use crate::data::stored::Arriving;
-use crate::volumes::{CUSTOM, NewDisk, Subject, exact_size};
+use crate::volumes::{CUSTOM, NamedVolume, NewDisk, exact_size};
 use ::foreign::{self as described, Machine};
 use host::image::Disk;
-use host::image::foreign::Contents;
+use host::image::foreign::UploadedFiles;
 use lxd_member::context::Context;
 use lxd_member::error::{Error, ErrorContext, Result};
 use lxd_member::operations::{Notes, Progress};
@@ -70,7 +70,7 @@ impl Incoming {
         &mut self,
         ctx: &Context,
         planned: &Draft,
-        mut contents: Contents,
+        mut contents: UploadedFiles,
     ) -> Result<Draft> {
         let host = |error| host_error(&error);
         contents.verify().await.map_err(host)?;
@@ -115,8 +115,13 @@ impl Incoming {
             disk.entry("source".to_owned()).or_insert_with(|| format!("{}-{name}", draft.name));
 
             let Place { project, who } = *place;
-            let volume =
-                Subject { who, project, pool: &disk["pool"], kind: CUSTOM, name: &disk["source"] };
+            let volume = NamedVolume {
+                who,
+                project,
+                pool: &disk["pool"],
+                kind: CUSTOM,
+                name: &disk["source"],
+            };
             let new = NewDisk::new(ctx, volume, name, *bytes, data.remove(name)).await;
             let action = format!("Failed creating volume {:?} for disk {name:?}", volume.name);
             draft.disks.push(new.map_err(|error| error.prefix(action))?);

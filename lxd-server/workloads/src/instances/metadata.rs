@@ -30,7 +30,7 @@ pub struct MetadataPatch {
 }
 
 /// An instance of this member whose metadata is used.
-struct Subject<'a> {
+struct MetadataOwner<'a> {
     ctx: &'a Context,
     who: &'a Caller,
     project: &'a str,
@@ -45,7 +45,7 @@ pub async fn get_metadata(
     project: &str,
     name: &str,
 ) -> Result<ImageMetadata> {
-    let subject = Subject::find(ctx, who, project, name).await?;
+    let subject = MetadataOwner::find(ctx, who, project, name).await?;
     let found = metadata::read(&subject.volume).context("read the metadata of the instance")?;
     subject.publish("instance-metadata-retrieved", None);
     Ok(found)
@@ -60,7 +60,7 @@ pub async fn update_metadata(
     unchanged: impl Fn(&ImageMetadata) -> Result<()>,
     edit: Edit<ImageMetadata, MetadataPatch>,
 ) -> Result<()> {
-    let subject = Subject::find(ctx, who, project, name).await?;
+    let subject = MetadataOwner::find(ctx, who, project, name).await?;
 
     let changes = &shared::state(ctx).metadata_turn;
     let _locked = changes.lock().await;
@@ -94,7 +94,7 @@ pub async fn list_templates(
     project: &str,
     name: &str,
 ) -> Result<Vec<String>> {
-    let subject = Subject::find(ctx, who, project, name).await?;
+    let subject = MetadataOwner::find(ctx, who, project, name).await?;
     metadata::templates(&subject.volume).context("list the templates of the instance")
 }
 
@@ -106,7 +106,7 @@ pub async fn read_template(
     name: &str,
     template: &str,
 ) -> Result<Vec<u8>> {
-    let subject = Subject::find(ctx, who, project, name).await?;
+    let subject = MetadataOwner::find(ctx, who, project, name).await?;
     check_name(template)?;
     let text = match metadata::read_template(&subject.volume, template) {
         Err(error) if error.kind() == ErrorKind::InvalidData => return Err(Error::invalid(error)),
@@ -126,7 +126,7 @@ pub async fn write_template(
     template: &str,
     text: &[u8],
 ) -> Result<()> {
-    let subject = Subject::find(ctx, who, project, name).await?;
+    let subject = MetadataOwner::find(ctx, who, project, name).await?;
     check_name(template)?;
     metadata::write_template(&subject.volume, template, text)
         .await
@@ -143,7 +143,7 @@ pub async fn delete_template(
     name: &str,
     template: &str,
 ) -> Result<()> {
-    let subject = Subject::find(ctx, who, project, name).await?;
+    let subject = MetadataOwner::find(ctx, who, project, name).await?;
     check_name(template)?;
     let deleted = metadata::delete_template(&subject.volume, template).await;
     if !deleted.context("delete the template")? {
@@ -153,7 +153,7 @@ pub async fn delete_template(
     Ok(())
 }
 
-impl<'a> Subject<'a> {
+impl<'a> MetadataOwner<'a> {
     async fn find(
         ctx: &'a Context,
         who: &'a Caller,

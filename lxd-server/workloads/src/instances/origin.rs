@@ -7,7 +7,7 @@ use crate::data::original::Original;
 use crate::data::transfer::parts;
 use base::id::TemporaryId;
 use host::image::{Disk, download};
-use host::storage::volumes::{self, Claim, Part, Quota};
+use host::storage::volumes::{self, BackupPart, Claim, Quota};
 use host::storage::{self, Pool};
 use lxd_member::context::Context;
 use lxd_member::db::tables::snapshots::{Saved, Snapshot};
@@ -71,10 +71,10 @@ impl Origin {
             }
             Self::Backup(backup) => {
                 let parts = parts(backup.snapshots.iter().map(|snapshot| &snapshot.name), None);
-                let parts = parts.into_iter().map(|snapshot| Part {
+                let parts = parts.into_iter().map(|snapshot| BackupPart {
                     snapshot,
                     block_bytes: backup.disk_bytes,
-                    ..Part::default()
+                    ..BackupPart::default()
                 });
                 let parts = Vec::from_iter(parts);
                 return backup.data.restore(pool, claim, &parts, quota, id).await;

@@ -3,7 +3,7 @@
 
 use super::shared;
 use base::id::InstanceId;
-use base::limits::{DEPENDENCY_PATIENCE, START_BACKOFF};
+use base::limits::{DEPENDENCY_WAIT, START_BACKOFF};
 use host::instance;
 use lxd_member::context::Context;
 use lxd_member::db::tables::instances;
@@ -144,13 +144,13 @@ pub(super) fn due(ctx: &Context) -> Vec<InstanceId> {
     outages(ctx).iter().filter_map(|(id, outage)| is_due(outage).then_some(*id)).collect()
 }
 
-/// Returns the reasons of all outages. A wait only counts after [`DEPENDENCY_PATIENCE`].
+/// Returns the reasons of all outages. A wait only counts after [`DEPENDENCY_WAIT`].
 pub fn reasons(ctx: &Context) -> BTreeMap<InstanceId, String> {
     let reason = |outage: &Outage| match &outage.cause {
         Cause::Crash(reason) | Cause::FailedStart(reason) | Cause::Restart(reason) => {
             Some(reason.clone())
         }
-        Cause::Waiting { reason, .. } => (outage.since.elapsed() >= DEPENDENCY_PATIENCE)
+        Cause::Waiting { reason, .. } => (outage.since.elapsed() >= DEPENDENCY_WAIT)
             .then(|| format!("It waits because of \"boot.depends_on\": {reason}")),
     };
     outages(ctx).iter().filter_map(|(id, outage)| Some((*id, reason(outage)?))).collect()

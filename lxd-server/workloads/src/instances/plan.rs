@@ -22,7 +22,7 @@ use lxd_resources::model::root_disk::RootDisk;
 use lxd_resources::model::{expand, grants, placement, project_limits, projects, protect};
 use lxd_resources::networks::targets::{self, Interfaces};
 use shared_api::config::hardware::Platform;
-use shared_api::config::restrictions::Subject;
+use shared_api::config::restrictions::CheckedObject;
 use shared_api::config::usable::Changes;
 use shared_api::config::{Devices, Map, instance, interface_names, oci};
 use shared_api::instances::application::is_application;
@@ -179,7 +179,7 @@ impl Planner<'_> {
         // Only the image shows whether empty variables stay.
         oci::remove_empty(&mut config, true);
         instance::remove_state_keys(&mut config);
-        let subject = Subject::instance(self.draft.kind()?, &self.draft.name);
+        let subject = CheckedObject::instance(self.draft.kind()?, &self.draft.name);
         admission::drop_host_keys(&Policy::of(tx, who, project)?, subject, &mut config);
         if matches!(self.origin, Origin::Image(_) | Origin::Disk(_) | Origin::Empty) {
             config.remove(DISK_SIZE);
@@ -281,7 +281,7 @@ impl Planner<'_> {
         )?;
         values::check_privileges_of(self.draft.kind()?, &plan.expanded.config)?;
         if !self.is_restored() {
-            let subject = Subject::instance(self.draft.kind()?, name);
+            let subject = CheckedObject::instance(self.draft.kind()?, name);
             protect::check_schedules(tx, who, project, subject, &plan.own.config)?;
         }
         if self.is_backup() {

@@ -8,7 +8,7 @@ use super::{available_pool, directory, lock_named, reconnect, task};
 use crate::data::claims::{self, User};
 use crate::data::failed_over;
 use crate::data::replacement::failed_exchange;
-use crate::data::snapshots::Contents;
+use crate::data::snapshots::SnapshotContents;
 use base::clock;
 use base::failpoint::reached;
 use base::id::{InstanceId, SnapshotId};
@@ -176,7 +176,7 @@ pub(super) async fn prepare(
         disk.check_snapshot(&pool, &volume, &name, quota).await?;
     }
 
-    let files = Contents { id, pool: row.pool.clone(), volume, name };
+    let files = SnapshotContents { id, pool: row.pool.clone(), volume, name };
     Ok(RebuildInstance { instance: row.id, files, keys, architecture })
 }
 
@@ -204,7 +204,7 @@ async fn complete(ctx: &Context, row: &Instance, draft: Draft) -> Result<()> {
 pub struct RebuildInstance {
     instance: InstanceId,
     /// The temporary snapshot with the new files.
-    pub(super) files: Contents,
+    pub(super) files: SnapshotContents,
     keys: Map,
     /// LXD's id of the architecture.
     architecture: i64,
@@ -217,7 +217,7 @@ impl Finish for RebuildInstance {
         if let Some(outcome) = failed_over::outcome(ctx, self.instance.volume()).await? {
             return Ok(outcome);
         }
-        let Contents { id, volume, name, .. } = &self.files;
+        let SnapshotContents { id, volume, name, .. } = &self.files;
         let found = ctx.db.read_local(|tx| expand::by_id(tx, self.instance)).await?;
         let pool = available_pool(ctx, &found).await?;
         // The temporary snapshot only exists until the files are replaced.

@@ -13,7 +13,7 @@ use base::id::InstanceId;
 use host::instance::{Control, Ending, application};
 use lxd_member::access::Caller;
 use lxd_member::context::Context;
-use lxd_member::db::patience;
+use lxd_member::db::quorum_wait;
 use lxd_member::error::{Error, ErrorContext, Kind, Result};
 use lxd_member::jobs::Object;
 use lxd_member::tasks::GUARDING;
@@ -46,7 +46,7 @@ pub async fn change_state(
     let work = async move { run(&ctx, &who, &found, &action).await };
 
     // Instances start and stop without a quorum, so waiting for one would only delay them.
-    operations.spawn(task, |_| patience::since(None, work))
+    operations.spawn(task, |_| quorum_wait::since(None, work))
 }
 
 /// Starts an instance that a request has created.

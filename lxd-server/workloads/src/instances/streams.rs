@@ -50,19 +50,19 @@ pub(super) struct Output<R> {
     pub(super) reader: R,
     buffer: Vec<u8>,
     /// The time left of [`QUIET`].
-    patience: Duration,
+    time_left: Duration,
     /// The bytes that were read after the end of the program.
     rest: usize,
 }
 
 impl<R: AsyncRead + Unpin> Output<R> {
     pub(super) fn new(reader: R) -> Self {
-        Self { reader, buffer: vec![0; CHUNK_BYTES], patience: QUIET, rest: 0 }
+        Self { reader, buffer: vec![0; CHUNK_BYTES], time_left: QUIET, rest: 0 }
     }
 
     /// Returns the next piece. A slow caller still receives everything that the program has written before `ended`.
     pub(super) async fn read(&mut self, ended: &CancellationToken) -> Option<&[u8]> {
-        let Self { reader, buffer, patience, rest } = self;
+        let Self { reader, buffer, time_left, rest } = self;
         if *rest >= REST_BYTES_MAX {
             return None;
         }
@@ -71,8 +71,8 @@ impl<R: AsyncRead + Unpin> Output<R> {
             Some(read) => read,
             None => {
                 let start = Instant::now();
-                let read = timeout(*patience, reader.read(buffer)).await.unwrap_or(Ok(0));
-                *patience = patience.saturating_sub(start.elapsed());
+                let read = timeout(*time_left, reader.read(buffer)).await.unwrap_or(Ok(0));
+                *time_left = time_left.saturating_sub(start.elapsed());
                 *rest += read.as_ref().unwrap_or(&0);
                 read
             }

@@ -1,7 +1,7 @@
 //! Deleting all objects of a project. Each is deleted as on request, so a repetition continues after a failure.
 
 use crate::instances::{self, IfRunning};
-use crate::volumes::{self, Subject};
+use crate::volumes::{self, NamedVolume};
 use crate::{placement_groups, profiles};
 use lxd_member::access::{Action, Caller, EntityType, Object, authorize};
 use lxd_member::context::Context;
@@ -150,7 +150,8 @@ async fn delete_placement_groups(ctx: &Context, Place { project, who }: Place<'_
 async fn delete_volumes(ctx: &Context, Place { project, who }: Place<'_>) -> Result<()> {
     for row in ctx.db.read(|tx| tables::volumes::in_project(tx, project)).await? {
         let deleted = if row.node == ctx.node.id() {
-            let subject = Subject { who, project, pool: &row.pool, kind: CUSTOM, name: &row.name };
+            let subject =
+                NamedVolume { who, project, pool: &row.pool, kind: CUSTOM, name: &row.name };
             volumes::delete(ctx, subject).await
         } else {
             let url = projects::url(paths::storage_volume(&row.pool, CUSTOM, &row.name), project);

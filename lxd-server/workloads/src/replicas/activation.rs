@@ -7,7 +7,7 @@ use host::storage::volumes::replica::Replay;
 use host::storage::volumes::{self, Claim, block};
 use lxd_member::context::Context;
 use lxd_member::db::Tx;
-use lxd_member::db::tables::replicas::{Contents, Replicated};
+use lxd_member::db::tables::replicas::{PointContents, Replicated};
 use lxd_member::db::tables::snapshots::{self, Snapshot};
 use lxd_member::db::tables::volumes::{self as table, Volume};
 use lxd_member::error::{Error, ErrorContext, Result};
@@ -33,7 +33,7 @@ impl Activation {
     pub fn of(
         tx: &mut Tx<'_>,
         id: InstanceId,
-        held: &Contents,
+        held: &PointContents,
         volume: &Replicated,
     ) -> Result<Self> {
         let copy =

@@ -8,7 +8,7 @@ use futures::FutureExt;
 use host::storage::Pool;
 use host::storage::volumes::replica;
 use lxd_member::context::Context;
-use lxd_member::db::tables::replicas::{self, Contents, Replica, Replicated};
+use lxd_member::db::tables::replicas::{self, PointContents, Replica, Replicated};
 use lxd_member::db::tables::{failovers, instances};
 use lxd_member::db::{Changes, Tx};
 use lxd_member::error::{Error, Result};
@@ -56,7 +56,9 @@ impl Task<Context> for StoreCleanup {
 /// Reads the tail of a locked replica on this member, before any of it is applied. If it is damaged, the replica is
 /// recorded as a stale one that only has its point.
 pub async fn require_intact_tail(ctx: &Context, row: &Replica) -> Result<()> {
-    let Some(Contents { volumes, tail: Some(start), .. }) = row.complete() else { return Ok(()) };
+    let Some(PointContents { volumes, tail: Some(start), .. }) = row.complete() else {
+        return Ok(());
+    };
     let start = *start;
 
     for volume in volumes {
@@ -134,7 +136,7 @@ async fn compare(ctx: &Context, pools: &[Pool], id: InstanceId) -> Result<()> {
 /// Labels a complete replica of this member, or records which of its data is missing. Only the tail `tail` can be used.
 async fn verify(ctx: &Context, row: &Replica, tail: Option<Segment>) -> Result<()> {
     let Some(held) = row.complete() else { return Ok(()) };
-    let mut found = Contents { volumes: Vec::new(), tail, ..held.clone() };
+    let mut found = PointContents { volumes: Vec::new(), tail, ..held.clone() };
     let mut altered = Vec::new();
     for volume in &held.volumes {
         let store = match store(ctx, row.instance, volume).await {

@@ -6,7 +6,7 @@
 use super::scope::Scope;
 use base::id::{InstanceId, MemberId};
 use lxd_member::db::Tx;
-use lxd_member::db::tables::replicas::Contents;
+use lxd_member::db::tables::replicas::PointContents;
 use lxd_member::error::Result;
 use lxd_resources::model::expand::{self, Expanded};
 use lxd_resources::model::placement::Together;
@@ -38,7 +38,7 @@ pub fn is_one_moment<'a>(scopes: impl IntoIterator<Item = &'a Scope>, holder: Me
 }
 
 /// Returns the contents of the replicas on a member, if they have the present volumes of these instances at one moment.
-pub(super) fn current(scopes: &[Scope], holder: MemberId) -> Option<Vec<&Contents>> {
+pub(super) fn current(scopes: &[Scope], holder: MemberId) -> Option<Vec<&PointContents>> {
     let all = scopes.iter().map(|scope| scope.unreplaced(scope.replica_on(holder)?));
     all.collect::<Option<_>>().filter(|_| is_one_moment(scopes, holder))
 }

@@ -6,11 +6,11 @@ use super::{attributes, labels, replica_locks, store, store_error};
 use base::failpoint::reached;
 use base::id::{InstanceId, MemberId, PointId, SnapshotId, TemporaryId};
 use futures::StreamExt;
-use host::storage::volumes::replica::{Format, Part};
+use host::storage::volumes::replica::{Format, SectionHeader};
 use jiff::Timestamp;
 use lxd_member::context::Context;
 use lxd_member::db::Tx;
-use lxd_member::db::tables::replicas::{self, Contents, Replica, Replicated};
+use lxd_member::db::tables::replicas::{self, PointContents, Replica, Replicated};
 use lxd_member::error::{Error, Kind, Result};
 use lxd_member::peers::bandwidth::{self, Data};
 use lxd_member::peers::{lookup, streams};
@@ -39,14 +39,14 @@ pub enum Step {
     /// Deletes what an earlier attempt has left of `point`, and asks for a [`Stock`] of each volume.
     Begin { volumes: Vec<Replicated>, point: PointId, base: Option<PointId> },
     /// Fetches a section of a point.
-    Data { volume: Replicated, part: Part, stream: TemporaryId, is_compressed: bool },
-    /// Makes `contents` those of the replica, and does the same for the `mates` in the same write. Without `taken`, only
+    Data { volume: Replicated, part: SectionHeader, stream: TemporaryId, is_compressed: bool },
+    /// Makes `contents` those of the replica, and does the same for the `rest_of_group` in the same write. Without `taken`, only
     /// their snapshots have changed.
     Commit {
-        contents: Contents,
+        contents: PointContents,
         taken: Option<Timestamp>,
-        #[serde(default, skip_serializing_if = "Vec::is_empty")]
-        mates: Vec<Share>,
+        #[serde(rename = "mates", default, skip_serializing_if = "Vec::is_empty")]
+        rest_of_group: Vec<Share>,
     },
 }
 
@@ -54,7 +54,7 @@ pub enum Step {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Share {
     pub(super) instance: InstanceId,
-    pub(super) contents: Contents,
+    pub(super) contents: PointContents,
 }
 
 /// The data of a volume that the receiver has.
@@ -78,8 +78,8 @@ pub async fn serve(ctx: &Context, request: Request) -> Result<Vec<Stock>> {
     let receiver = Receiver { ctx, instance, round };
 
     let mut ids = vec![instance];
-    if let Step::Commit { mates, .. } = &step {
-        ids.extend(mates.iter().map(|mate| mate.instance));
+    if let Step::Commit { rest_of_group, .. } = &step {
+        ids.extend(rest_of_group.iter().map(|other| other.instance));
     }
     let _locked = ctx.jobs.lock(replica_locks(&ids, ctx.node.id())).await;
     let replica = ctx.db.read(|tx| receiver.replica(tx)).await?;
@@ -101,9 +101,9 @@ pub async fn serve(ctx: &Context, request: Request) -> Result<Vec<Stock>> {
             let data = if is_compressed { bandwidth::decompress(data) } else { data };
             store(ctx, instance, &volume).await?.receive(part, data).await.map_err(store_error)?;
         }
-        Step::Commit { contents, taken, mut mates } => {
-            mates.insert(0, Share { instance, contents });
-            Box::pin(receiver.commit(mates, taken)).await?;
+        Step::Commit { contents, taken, mut rest_of_group } => {
+            rest_of_group.insert(0, Share { instance, contents });
+            Box::pin(receiver.commit(rest_of_group, taken)).await?;
         }
     }
     Ok(Vec::new())
@@ -111,7 +111,7 @@ pub async fn serve(ctx: &Context, request: Request) -> Result<Vec<Stock>> {
 
 /// Completes the committed point of a locked replica on this member, and deletes all other data in its stores.
 pub async fn settle(ctx: &Context, replica: &Replica) -> Result<()> {
-    let Some(Contents { point, volumes, tail, .. }) = &replica.contents else { return Ok(()) };
+    let Some(PointContents { point, volumes, tail, .. }) = &replica.contents else { return Ok(()) };
     if labels::unrecorded_for(ctx, replica.instance, volumes).await?.is_some() {
         return Err(Error::new(Kind::Stale, UNRECORDED));
     }
@@ -276,7 +276,7 @@ impl Receiver<'_> {
     }
 
     /// Seals the received points of an instance, and returns the row that names them.
-    async fn seal(&self, new: Contents, taken: Option<Timestamp>) -> Result<Replica> {
+    async fn seal(&self, new: PointContents, taken: Option<Timestamp>) -> Result<Replica> {
         let old = &self.ctx.db.read_local(|tx| self.replica(tx)).await?.ok_or_else(replaced)?;
         for volume in &new.volumes {
             let store = store(self.ctx, self.instance, volume).await?;
@@ -295,7 +295,7 @@ impl Receiver<'_> {
 
         // The sender of snapshots does not know whether the replica has become stale since its point.
         let is_in_sync = new.is_in_sync && (taken.is_some() || old.is_in_sync());
-        let contents = Some(Contents { is_in_sync, ..new });
+        let contents = Some(PointContents { is_in_sync, ..new });
         let taken = taken.or(old.taken);
 
         // The attributes that the former point lacks count as missing until the new one is settled.

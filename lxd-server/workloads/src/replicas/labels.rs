@@ -13,7 +13,7 @@ use jiff::Timestamp;
 use lxd_member::context::Context;
 use lxd_member::db::Tx;
 use lxd_member::db::tables::instances;
-use lxd_member::db::tables::replicas::{self, Contents, Replica, Replicated};
+use lxd_member::db::tables::replicas::{self, PointContents, Replica, Replicated};
 use lxd_member::error::{ErrorContext, Result};
 use lxd_resources::pools::{available_on_host, problem};
 use serde::{Deserialize, Serialize};
@@ -28,7 +28,7 @@ pub(crate) struct Label {
     /// The name of the member that has sent the point.
     pub owner: String,
     taken: Timestamp,
-    pub contents: Contents,
+    pub contents: PointContents,
     /// The root volume comes first.
     pub volumes: Vec<Activation>,
 }

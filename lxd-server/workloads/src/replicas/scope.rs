@@ -10,7 +10,7 @@ use lxd_member::context::Context;
 use lxd_member::db::Tx;
 use lxd_member::db::tables::failovers::{self, Failover};
 use lxd_member::db::tables::instances::{self, Instance, State};
-use lxd_member::db::tables::replicas::{self, Contents, Replica, Replicated};
+use lxd_member::db::tables::replicas::{self, PointContents, Replica, Replicated};
 use lxd_member::db::tables::reports::{self, Report};
 use lxd_member::db::tables::volumes::{self as table, Kind, Name, Volume};
 use lxd_member::db::tables::{evacuations, members, snapshots};
@@ -155,17 +155,17 @@ impl Scope {
     }
 
     /// Returns the contents of a replica, if a failover can use them. No change of the instance prevents that.
-    pub fn usable<'a>(&self, replica: &'a Replica) -> Option<&'a Contents> {
+    pub fn usable<'a>(&self, replica: &'a Replica) -> Option<&'a PointContents> {
         replica.complete().filter(|held| held.copy_of(self.id().volume()).is_some())
     }
 
     /// Returns the contents of a replica, if they have exactly the present volumes, at their present places.
-    pub fn current<'a>(&self, replica: &'a Replica) -> Option<&'a Contents> {
+    pub fn current<'a>(&self, replica: &'a Replica) -> Option<&'a PointContents> {
         replica.complete().filter(|held| self.has_volumes(&held.volumes))
     }
 
     /// Like [`Self::current`], unless a rebuild or a restore has replaced data since the point.
-    pub(super) fn unreplaced<'a>(&self, replica: &'a Replica) -> Option<&'a Contents> {
+    pub(super) fn unreplaced<'a>(&self, replica: &'a Replica) -> Option<&'a PointContents> {
         let config = &self.instance.row.config;
         self.current(replica)
             .filter(|held| !held.is_replaced && held.former_image(config).is_none())

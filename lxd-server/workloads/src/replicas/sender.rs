@@ -6,7 +6,7 @@ use super::tracking::Tracked;
 use super::{pool, store_error};
 use crate::data::transfer::reporter;
 use base::id::{InstanceId, PointId, TemporaryId};
-use host::storage::volumes::replica::{Capture, Part, Source, Store};
+use host::storage::volumes::replica::{Capture, SectionHeader, Source, Store};
 use lxd_member::context::Context;
 use lxd_member::db::tables::config;
 use lxd_member::db::tables::replicas::Replicated;
@@ -145,7 +145,7 @@ impl Sender<'_> {
         &self,
         capture: &mut Capture,
         volume: &Replicated,
-        part: Part,
+        part: SectionHeader,
     ) -> Result<()> {
         let ctx = self.ctx;
         let pool = pool(ctx, volume).await?;

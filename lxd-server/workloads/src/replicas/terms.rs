@@ -22,9 +22,9 @@ impl Terms {
 
         let mut timing = Timing::new(seconds(setting::server::CLUSTER_FAILOVER_TIME));
 
-        let patience = seconds(setting::server::CLUSTER_HEALING_THRESHOLD)
+        let threshold = seconds(setting::server::CLUSTER_HEALING_THRESHOLD)
             .saturating_sub(with_margin(timing.lease));
-        timing.silence = timing.silence.max(patience);
+        timing.silence = timing.silence.max(threshold);
         Ok(Self { timing, suspension: leases::suspension(tx)? })
     }
 

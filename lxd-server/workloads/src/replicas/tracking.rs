@@ -6,7 +6,7 @@ use super::store_error;
 use base::id::{InstanceId, PointId};
 use host::instance::Machine;
 use host::path::Directory;
-use host::storage::volumes::replica::{Capture, Format, Part};
+use host::storage::volumes::replica::{Capture, Format, SectionHeader};
 use host::storage::volumes::{ChangedRanges, block};
 use lxd_member::context::Context;
 use lxd_member::db::tables::replicas::Replicated;
@@ -18,7 +18,7 @@ use std::path::{Path, PathBuf};
 pub(super) struct Tracked<'a> {
     machine: Machine<'a>,
     disk: PathBuf,
-    part: Part,
+    part: SectionHeader,
 }
 
 impl<'a> Tracked<'a> {
@@ -27,7 +27,7 @@ impl<'a> Tracked<'a> {
         ctx: &'a Context,
         id: InstanceId,
         volume: &Replicated,
-        part: Part,
+        part: SectionHeader,
     ) -> Option<Self> {
         let machine = Machine::new(&*ctx.runtime, id);
         if part.format != Format::Files || volume.length.is_none() || !machine.is_running() {
@@ -58,7 +58,10 @@ impl<'a> Tracked<'a> {
 }
 
 /// Like [`Capture::fix`], for a disk that may be tracked.
-pub(super) async fn fix(capture: &mut Capture, mut tracked: Option<Tracked<'_>>) -> Result<Part> {
+pub(super) async fn fix(
+    capture: &mut Capture,
+    mut tracked: Option<Tracked<'_>>,
+) -> Result<SectionHeader> {
     // A live volume is read at once, while its guest is paused.
     if let Some(tracked) = tracked.take_if(|_| capture.is_live()) {
         tracked.report(capture).await;

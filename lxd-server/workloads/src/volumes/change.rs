@@ -4,7 +4,7 @@ use super::create::{check, check_size};
 use super::data::{RenameVolume, VolumeData, change_size};
 use super::list::show;
 use super::users::require_unused;
-use super::{RENAMED, Subject, check_values, pool, reload, reload_named, snapshots, type_name};
+use super::{NamedVolume, RENAMED, check_values, pool, reload, reload_named, snapshots, type_name};
 use crate::data::claims;
 use base::failpoint::reached;
 use base::id::VolumeId;
@@ -42,7 +42,7 @@ pub struct Patch {
 /// version. Returns the id of a block volume with a new size, which its guest does not know yet.
 pub(crate) async fn update(
     ctx: &Context,
-    subject: Subject<'_>,
+    subject: NamedVolume<'_>,
     unchanged: impl Fn(&volumes::Volume) -> Result<()> + Sync,
     edit: Edit<VolumePut, Patch>,
 ) -> Result<Option<VolumeId>> {
@@ -106,7 +106,7 @@ fn check_root(config: &Map) -> Result<()> {
 }
 
 /// Renames a volume of this member that has no users.
-pub async fn rename_volume(ctx: &Context, subject: Subject<'_>, new: &str) -> Result<()> {
+pub async fn rename_volume(ctx: &Context, subject: NamedVolume<'_>, new: &str) -> Result<()> {
     if let Some(ended) = ctx.db.finished_result() {
         return ended;
     }
@@ -146,7 +146,7 @@ pub(super) async fn rename(ctx: &Context, row: &Volume, new: &str) -> Result<()>
 }
 
 /// Deletes a volume of this member that has no users.
-pub async fn delete(ctx: &Context, subject: Subject<'_>) -> Result<()> {
+pub async fn delete(ctx: &Context, subject: NamedVolume<'_>) -> Result<()> {
     if let Some(ended) = ctx.db.finished_result() {
         return ended;
     }
@@ -185,7 +185,7 @@ pub async fn discard(ctx: &Context, id: VolumeId) -> Result<()> {
     let Some(row) = row.filter(|row| row.node == ctx.node.id()) else { return Ok(()) };
 
     let Volume { project, pool, name, .. } = &row;
-    let subject = Subject { who: &Caller::Daemon, project, pool, kind: volumes::CUSTOM, name };
+    let subject = NamedVolume { who: &Caller::Daemon, project, pool, kind: volumes::CUSTOM, name };
     match Box::pin(delete(ctx, subject)).await {
         Err(error) if matches!(error.kind, error::Kind::Invalid | error::Kind::NotFound) => Ok(()),
         deleted => deleted,
@@ -195,7 +195,7 @@ pub async fn discard(ctx: &Context, id: VolumeId) -> Result<()> {
 /// Publishes an event about a volume.
 pub(super) fn publish(
     ctx: &Context,
-    subject: Subject<'_>,
+    subject: NamedVolume<'_>,
     event: &str,
     row: &Volume,
     context: Option<Metadata>,

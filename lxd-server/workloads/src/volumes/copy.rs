@@ -1,7 +1,7 @@
 //! Copies of volumes and snapshots, also of those of other members and in other pools.
 
 use super::create::{Draft, Origin, announce, build};
-use super::{Subject, given_or, one, refresh, task};
+use super::{NamedVolume, given_or, one, refresh, task};
 use crate::data::original::Original;
 use crate::data::replacement::Supplier;
 use crate::data::transfer::Purpose;
@@ -37,7 +37,7 @@ pub struct VolumeCopy {
 /// Creates a volume on this member with the contents of another one.
 pub(super) async fn copy(
     ctx: &Context,
-    subject: Subject<'_>,
+    subject: NamedVolume<'_>,
     mut draft: Draft,
     source: VolumeSource,
 ) -> Result<Operation> {
@@ -80,7 +80,7 @@ impl AttachedCopy {
     ) -> Result<()> {
         let Self { original, id, name, snapshot, has_snapshots } = self.clone();
         let Place { who, project } = place;
-        let new = Subject { who, project, pool: &original.pool, kind: CUSTOM, name: &name };
+        let new = NamedVolume { who, project, pool: &original.pool, kind: CUSTOM, name: &name };
 
         let mut config = original.config.clone();
         config.remove(REPLACES);
@@ -129,7 +129,7 @@ impl AttachedCopy {
 /// Returns the volume that is to be copied, and the name of its snapshot if that is to be copied instead.
 pub(super) async fn find_source(
     ctx: &Context,
-    subject: Subject<'_>,
+    subject: NamedVolume<'_>,
     source: &VolumeSource,
 ) -> Result<(Volume, Option<String>)> {
     let (name, snapshot) = match source.name.split_once('/') {
@@ -138,7 +138,7 @@ pub(super) async fn find_source(
     };
     let pool = given_or(&source.pool, subject.pool);
     let project = given_or(&source.project, subject.project);
-    let original = Subject { pool: &pool, project: &project, kind: CUSTOM, name, ..subject };
+    let original = NamedVolume { pool: &pool, project: &project, kind: CUSTOM, name, ..subject };
     let own = ctx.events.location();
     let found = ctx.db.read(|tx| {
         let mut found = original.find_all(tx)?;

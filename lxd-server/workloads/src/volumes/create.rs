@@ -1,14 +1,14 @@
 //! Creating volumes: empty, as copies, and from backups.
 
 use super::data::{ReleaseVolume, capacity, limit, quota, resize};
-use super::{Subject, copy, home, migration, pool, refresh, relocate};
+use super::{NamedVolume, copy, home, migration, pool, refresh, relocate};
 use crate::data::claims::{self, User};
 use crate::data::foreign::Foreign;
 use crate::data::original::Original;
 use base::failpoint::reached;
 use base::id::{MemberId, VolumeId};
 use host::image::Disk;
-use host::storage::volumes::{self, Claim, Origin as HostOrigin, Part, block};
+use host::storage::volumes::{self, BackupPart, Claim, Origin as HostOrigin, block};
 use host::storage::{self, Pool};
 use lxd_member::access::{Action, Caller, EntityType, Object, authorize};
 use lxd_member::context::Context;
@@ -63,7 +63,7 @@ pub(super) enum Origin {
     Copy(Box<Original<SavedVolume>>),
     Backup {
         data: Foreign,
-        parts: Vec<Part>,
+        parts: Vec<BackupPart>,
         snapshots: Vec<Snapshot<SavedVolume>>,
         /// The id of the volume whose data it is, if the source names that.
         original: Option<VolumeId>,
@@ -73,7 +73,7 @@ pub(super) enum Origin {
 /// Creates a volume on this member. Copying another volume is an operation.
 pub async fn create(
     ctx: &Context,
-    subject: Subject<'_>,
+    subject: NamedVolume<'_>,
     mut request: VolumesPost,
 ) -> Result<Option<Operation>> {
     if let Some(ended) = ctx.db.finished_result() {
@@ -89,7 +89,7 @@ pub async fn create(
     if request.source.kind == MIGRATION {
         request.source = migration::resolve(ctx, subject.who, request.source).await?;
     }
-    let subject = Subject { name: &request.name, ..subject };
+    let subject = NamedVolume { name: &request.name, ..subject };
     if request.source.kind == MIGRATION {
         return Box::pin(migration::receive(ctx, subject, &request)).await.map(Some);
     }
@@ -117,7 +117,7 @@ impl Draft {
     /// Checks the request for a new volume.
     pub(super) async fn new(
         ctx: &Context,
-        subject: Subject<'_>,
+        subject: NamedVolume<'_>,
         mut config: Map,
         description: String,
         content_type: &str,
@@ -147,7 +147,7 @@ impl Draft {
     }
 
     /// Checks that a member can have a volume of this name, and returns its project.
-    pub(super) fn place(tx: &mut Tx<'_>, new: Subject<'_>, node: MemberId) -> Result<String> {
+    pub(super) fn place(tx: &mut Tx<'_>, new: NamedVolume<'_>, node: MemberId) -> Result<String> {
         let _: VolumeName = new.name.parse().map_err(Error::invalid)?;
         let project = home(tx, new.who, new.project)?;
         Policy::of(tx, new.who, &project)?.check_member(tx, node)?;

@@ -2,7 +2,7 @@
 //! The volumes in the export of an instance are created like the latter.
 
 use super::create::{self, Draft, Origin, announce, build};
-use super::{CUSTOM, Subject, exports, pool, task};
+use super::{CUSTOM, NamedVolume, exports, pool, task};
 use crate::data::foreign::Foreign;
 use crate::data::stored::Arriving;
 use base::id::VolumeId;
@@ -29,11 +29,15 @@ pub(crate) struct NewDisk {
 }
 
 /// Creates a block volume on this member from the body of a request.
-pub async fn import_disk(ctx: &Context, subject: Subject<'_>, body: Arriving) -> Result<Operation> {
+pub async fn import_disk(
+    ctx: &Context,
+    subject: NamedVolume<'_>,
+    body: Arriving,
+) -> Result<Operation> {
     if subject.name.is_empty() {
         return Err(Error::invalid("Missing volume name"));
     }
-    let mut draft = draft(ctx, Subject { kind: CUSTOM, ..subject }).await?;
+    let mut draft = draft(ctx, NamedVolume { kind: CUSTOM, ..subject }).await?;
     let mut contents = Box::pin(body.store_disk(ctx, &draft.project)).await?;
 
     let mut task = task("Creating storage volume", subject.project);
@@ -62,7 +66,7 @@ impl NewDisk {
     /// Checks that the client may create the volume. Without `data`, it is empty.
     pub(crate) async fn new(
         ctx: &Context,
-        subject: Subject<'_>,
+        subject: NamedVolume<'_>,
         device: &str,
         bytes: u64,
         data: Option<Disk>,
@@ -77,7 +81,7 @@ impl NewDisk {
     /// Like [`Self::new`], for a volume that arrives with its instance, and that `index` describes.
     pub(crate) async fn exported(
         ctx: &Context,
-        subject: Subject<'_>,
+        subject: NamedVolume<'_>,
         devices: Vec<String>,
         index: &Index,
         data: Foreign,
@@ -114,7 +118,7 @@ impl NewDisk {
 }
 
 /// Checks the request for a block volume whose size is not known yet.
-async fn draft(ctx: &Context, subject: Subject<'_>) -> Result<Draft> {
+async fn draft(ctx: &Context, subject: NamedVolume<'_>) -> Result<Draft> {
     let draft = Draft::new(ctx, subject, Map::new(), String::new(), BLOCK).await?;
     draft.require_support(&pool(ctx, &draft.pool).await?).map(|()| draft)
 }

@@ -3,7 +3,7 @@
 use super::create::{Draft, Origin, announce, build};
 use super::data::block_size;
 use super::snapshots::show;
-use super::{Subject, task};
+use super::{NamedVolume, task};
 use crate::data::dates::stored;
 use crate::data::exports;
 use crate::data::foreign::{Foreign, Upload};
@@ -11,9 +11,9 @@ use crate::data::snapshot_names;
 use crate::data::streamed_exports::{self, Destination, Export};
 use crate::data::transfer::{LocalVolume, parts, read_volumes};
 use base::id::{SnapshotId, TemporaryId, VolumeId};
-use host::export::{CUSTOM, Contents};
+use host::export::{CUSTOM, NewExport};
 use host::path::Directory;
-use host::storage::volumes::{HostIds, Part};
+use host::storage::volumes::{BackupPart, HostIds};
 use lxd_member::context::Context;
 use lxd_member::db::tables::snapshots::{self as table, SavedVolume, Snapshot};
 use lxd_member::db::tables::volumes::Volume;
@@ -44,7 +44,7 @@ const OWNERS: &str = "volatile.idmap.last";
 /// Returns the backups of a volume of this member with their URLs, sorted by name.
 pub async fn list_backups(
     ctx: &Context,
-    subject: Subject<'_>,
+    subject: NamedVolume<'_>,
 ) -> Result<Vec<(String, VolumeBackup)>> {
     let volume = subject.custom(ctx, ONLY_CUSTOM).await?;
     let all = exports::list(ctx, volume.id)?.into_iter();
@@ -54,7 +54,7 @@ pub async fn list_backups(
 /// Returns a backup and its file.
 pub async fn get_backup(
     ctx: &Context,
-    subject: Subject<'_>,
+    subject: NamedVolume<'_>,
     name: &str,
 ) -> Result<(VolumeBackup, PathBuf)> {
     let (volume, backup) = find(ctx, subject, name).await?;
@@ -64,7 +64,7 @@ pub async fn get_backup(
 /// Creates a backup of a volume of this member.
 pub async fn create_backup(
     ctx: &Context,
-    subject: Subject<'_>,
+    subject: NamedVolume<'_>,
     request: VolumeBackupsPost,
 ) -> Result<Operation> {
     let volume = subject.custom(ctx, ONLY_CUSTOM).await?;
@@ -111,7 +111,7 @@ pub async fn create_backup(
 /// Returns a backup of a volume of this member without storing it.
 pub async fn export(
     ctx: &Context,
-    subject: Subject<'_>,
+    subject: NamedVolume<'_>,
     request: VolumeBackupsPost,
 ) -> Result<Export> {
     let volume = subject.custom(ctx, ONLY_CUSTOM).await?;
@@ -129,7 +129,7 @@ pub async fn export(
 /// Renames a backup.
 pub async fn rename_backup(
     ctx: &Context,
-    subject: Subject<'_>,
+    subject: NamedVolume<'_>,
     old: &str,
     new: &str,
 ) -> Result<Operation> {
@@ -150,7 +150,11 @@ pub async fn rename_backup(
 }
 
 /// Deletes a backup.
-pub async fn delete_backup(ctx: &Context, subject: Subject<'_>, name: &str) -> Result<Operation> {
+pub async fn delete_backup(
+    ctx: &Context,
+    subject: NamedVolume<'_>,
+    name: &str,
+) -> Result<Operation> {
     let (volume, backup) = find(ctx, subject, name).await?;
     let task = task("Deleting custom volume backup", subject.project);
     let who = subject.who.clone();
@@ -166,7 +170,11 @@ pub async fn delete_backup(ctx: &Context, subject: Subject<'_>, name: &str) -> R
 }
 
 /// Creates a volume from a backup on this member. An empty name stands for that in the backup.
-pub async fn restore(ctx: &Context, subject: Subject<'_>, mut upload: Upload) -> Result<Operation> {
+pub async fn restore(
+    ctx: &Context,
+    subject: NamedVolume<'_>,
+    mut upload: Upload,
+) -> Result<Operation> {
     let mut index = mem::take(&mut upload.index);
     let dropped = index.config.as_mut().map(remove_foreign_keys).unwrap_or_default();
     let (draft, origin) = plan(ctx, subject, &index, Foreign::Upload(Arc::new(upload))).await?;
@@ -191,7 +199,7 @@ pub async fn restore(ctx: &Context, subject: Subject<'_>, mut upload: Upload) ->
 /// Checks a new volume that gets the data which `index` describes.
 pub(super) async fn plan(
     ctx: &Context,
-    subject: Subject<'_>,
+    subject: NamedVolume<'_>,
     index: &Index,
     data: Foreign,
 ) -> Result<(Draft, Origin)> {
@@ -204,7 +212,7 @@ pub(super) async fn plan(
     let described = index.config.as_ref().and_then(|config| config.volume.clone());
     let mut volume = described.unwrap_or_default();
     forget_storage(&mut volume.config);
-    let new = Subject { name, ..subject };
+    let new = NamedVolume { name, ..subject };
     super::check_schedules(ctx, new, &volume.config).await?;
     let draft =
         Draft::new(ctx, new, volume.config, volume.description, &volume.content_type).await?;
@@ -218,7 +226,7 @@ pub(super) async fn plan(
 pub(super) fn contents(
     index: &Index,
     volume: &Volume,
-) -> Result<(Vec<Part>, Vec<Snapshot<SavedVolume>>)> {
+) -> Result<(Vec<BackupPart>, Vec<Snapshot<SavedVolume>>)> {
     let config = index.config.clone().unwrap_or_default();
     let block_bytes = block_size(volume);
     let mut parts = Vec::new();
@@ -228,7 +236,7 @@ pub(super) fn contents(
         snapshot_names::check(&taken.name)?;
         let owners = owners_of(&taken.config)?;
         forget_storage(&mut taken.config);
-        parts.push(Part { snapshot: Some(taken.name.clone()), owners, block_bytes });
+        parts.push(BackupPart { snapshot: Some(taken.name.clone()), owners, block_bytes });
         snapshots.push(Snapshot {
             id: SnapshotId::random(),
             volume: volume.id,
@@ -239,7 +247,7 @@ pub(super) fn contents(
         });
     }
     let owners = owners_of(&config.volume.unwrap_or_default().config)?;
-    parts.push(Part { snapshot: None, owners, block_bytes });
+    parts.push(BackupPart { snapshot: None, owners, block_bytes });
     Ok((parts, snapshots))
 }
 
@@ -288,7 +296,7 @@ async fn write(
     let (source, pool) = LocalVolume::find(ctx, volume.id, &parts).await?;
     let written =
         read_volumes(ctx, &source, &pool, &parts, TemporaryId::random(), async |volumes| {
-            to.write(ctx, &Contents { index, volumes: volumes.directories() }, compression).await
+            to.write(ctx, &NewExport { index, volumes: volumes.directories() }, compression).await
         });
     // The future is too large for the stack of a task.
     Box::pin(written).await
@@ -317,7 +325,11 @@ pub(crate) async fn index(ctx: &Context, volume: &Volume, has_snapshots: bool) -
     })
 }
 
-async fn find(ctx: &Context, subject: Subject<'_>, name: &str) -> Result<(Volume, InstanceBackup)> {
+async fn find(
+    ctx: &Context,
+    subject: NamedVolume<'_>,
+    name: &str,
+) -> Result<(Volume, InstanceBackup)> {
     let volume = subject.custom(ctx, ONLY_CUSTOM).await?;
     let found = exports::list(ctx, volume.id)?.into_iter().find(|backup| backup.name == name);
     let missing = || Error::not_found("Storage volume backup not found");

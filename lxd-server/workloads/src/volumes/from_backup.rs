@@ -3,7 +3,7 @@
 use super::create::{Draft, Origin, announce, build};
 use super::data::{block_size, pool_for, quota};
 use super::exports::forget_storage;
-use super::{Subject, refresh, reload_named};
+use super::{NamedVolume, refresh, reload_named};
 use crate::data::download::Download;
 use crate::data::foreign::Foreign;
 use crate::data::replacement::{Replaced, Replacement, Supplier};
@@ -26,7 +26,7 @@ pub fn describe(volume: &Volume) -> volumes::Volume {
 /// Creates a volume on this member with the settings in a backup.
 pub async fn create(
     ctx: &Context,
-    subject: Subject<'_>,
+    subject: NamedVolume<'_>,
     id: VolumeId,
     saved: &volumes::Volume,
     files: Download,

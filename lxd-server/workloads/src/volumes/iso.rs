@@ -1,7 +1,7 @@
 //! Uploads of ISO volumes. The file is stored first, because the size of a volume has to be known before its data.
 
 use super::create::{Draft, Origin, announce, build};
-use super::{CUSTOM, Subject, pool, task};
+use super::{CUSTOM, NamedVolume, pool, task};
 use crate::data::stored::Arriving;
 use host::storage;
 use lxd_member::context::Context;
@@ -13,11 +13,15 @@ use shared_api::operations::Operation;
 use shared_api::volumes::ISO;
 
 /// Creates an ISO volume on this member from the body of a request.
-pub async fn import_iso(ctx: &Context, subject: Subject<'_>, body: Arriving) -> Result<Operation> {
+pub async fn import_iso(
+    ctx: &Context,
+    subject: NamedVolume<'_>,
+    body: Arriving,
+) -> Result<Operation> {
     if subject.name.is_empty() {
         return Err(Error::invalid("Missing volume name"));
     }
-    let subject = Subject { kind: CUSTOM, ..subject };
+    let subject = NamedVolume { kind: CUSTOM, ..subject };
     let mut draft = Draft::new(ctx, subject, Map::new(), String::new(), ISO).await?;
 
     let room = room(ctx, &draft).await?;

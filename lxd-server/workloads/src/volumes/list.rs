@@ -1,6 +1,6 @@
 //! Volumes as clients see them, including those of instances.
 
-use super::{CUSTOM, Subject, home, kind, load, pool, type_name};
+use super::{CUSTOM, NamedVolume, home, kind, load, pool, type_name};
 use host::storage::volumes;
 use lxd_member::access::Caller;
 use lxd_member::context::Context;
@@ -59,7 +59,7 @@ pub async fn list(
 }
 
 /// Returns a volume of this member.
-pub async fn get(ctx: &Context, subject: Subject<'_>) -> Result<Volume> {
+pub async fn get(ctx: &Context, subject: NamedVolume<'_>) -> Result<Volume> {
     let node = ctx.node.id();
     let read = ctx.db.read(|tx| {
         let found = subject.find(tx, node)?;
@@ -70,7 +70,7 @@ pub async fn get(ctx: &Context, subject: Subject<'_>) -> Result<Volume> {
 }
 
 /// Returns the used space of a volume of this member, if its pool measures it.
-pub async fn state(ctx: &Context, subject: Subject<'_>) -> Result<VolumeState> {
+pub async fn state(ctx: &Context, subject: NamedVolume<'_>) -> Result<VolumeState> {
     let node = ctx.node.id();
     let found = ctx.db.read(|tx| subject.find(tx, node)).await?;
     let volume = load(ctx, found.id).await?;

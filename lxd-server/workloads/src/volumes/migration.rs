@@ -5,7 +5,7 @@
 
 use super::create::{self, Draft, Origin, announce, build};
 use super::data::{block_size, quota};
-use super::{Subject, exports, refresh, reload_named, task};
+use super::{NamedVolume, exports, refresh, reload_named, task};
 use crate::data::foreign::Foreign;
 use crate::data::link::Link;
 use crate::data::migration::{self, Offer, OfferedVolume, PROJECT, Wish};
@@ -33,7 +33,7 @@ const DESCRIPTION: &str = "Migrating storage volume";
 /// Sends a volume of this member to another server, or else one of its snapshots.
 pub async fn offer(
     ctx: &Context,
-    subject: Subject<'_>,
+    subject: NamedVolume<'_>,
     snapshot: Option<String>,
     request: VolumePost,
 ) -> Result<Operation> {
@@ -98,7 +98,7 @@ pub(super) async fn resolve(
 /// Creates or refreshes a volume of this member with the files that another server sends.
 pub(super) async fn receive(
     ctx: &Context,
-    subject: Subject<'_>,
+    subject: NamedVolume<'_>,
     request: &VolumesPost,
 ) -> Result<Operation> {
     let sender = request.source.sender().map_err(Error::invalid)?;

@@ -4,7 +4,6 @@
 //! users, and each one that adds a user looks for the volume.
 
 mod change;
-pub mod companions;
 mod copy;
 mod create;
 mod data;
@@ -16,6 +15,7 @@ mod iso;
 pub mod iso_copies;
 mod list;
 mod migration;
+pub mod moving;
 pub(crate) mod parts;
 mod refresh;
 mod relocate;
@@ -74,7 +74,7 @@ const RENAMED: &str = "Renaming storage volumes of type \"container\" is not all
 
 /// The volume that a request names, and its sender.
 #[derive(Clone, Copy, Debug)]
-pub struct Subject<'a> {
+pub struct NamedVolume<'a> {
     pub who: &'a Caller,
     /// The project of the request.
     pub project: &'a str,
@@ -84,7 +84,7 @@ pub struct Subject<'a> {
     pub name: &'a str,
 }
 
-impl Subject<'_> {
+impl NamedVolume<'_> {
     /// Returns the volumes with this name on all members.
     pub fn find_all(&self, tx: &mut Tx<'_>) -> Result<Vec<Volume>> {
         let kind = kind(self.kind)?;
@@ -185,17 +185,17 @@ pub fn object(volume: &Volume) -> Object {
 }
 
 /// Checks the keys that a request sets in a custom volume of a project.
-async fn check_values(ctx: &Context, subject: Subject<'_>, keys: &Map) -> Result<()> {
+async fn check_values(ctx: &Context, subject: NamedVolume<'_>, keys: &Map) -> Result<()> {
     check_foreign_values(ctx, subject, keys).await?;
     ctx.db.read_local(|tx| protect::check_names(tx, keys)).await
 }
 
 /// Checks the keys of a volume from another cluster, whose policy and backup target may be missing here.
-async fn check_foreign_values(ctx: &Context, subject: Subject<'_>, keys: &Map) -> Result<()> {
+async fn check_foreign_values(ctx: &Context, subject: NamedVolume<'_>, keys: &Map) -> Result<()> {
     usable::check_keys(keys).map_err(Error::invalid)?;
     let checked = ctx.db.read(|tx| {
         let home = home(tx, subject.who, subject.project)?;
-        let volume = restrictions::Subject::Volume(subject.name);
+        let volume = restrictions::CheckedObject::Volume(subject.name);
         Policy::of(tx, subject.who, &home)?.check(|rules| rules.check_schedule(volume, keys))
     });
     checked.await?;
@@ -203,10 +203,10 @@ async fn check_foreign_values(ctx: &Context, subject: Subject<'_>, keys: &Map) -
 }
 
 /// Rejects the keys with which a client would get snapshots or backups of a volume that its project blocks.
-async fn check_schedules(ctx: &Context, subject: Subject<'_>, keys: &Map) -> Result<()> {
+async fn check_schedules(ctx: &Context, subject: NamedVolume<'_>, keys: &Map) -> Result<()> {
     let checked = ctx.db.read_local(|tx| {
         let home = home(tx, subject.who, subject.project)?;
-        let volume = restrictions::Subject::Volume(subject.name);
+        let volume = restrictions::CheckedObject::Volume(subject.name);
         protect::check_schedules(tx, subject.who, &home, volume, keys)
     });
     checked.await
@@ -251,7 +251,7 @@ fn task(description: &str, project: &str) -> NewOperation {
 ///
 /// # Errors
 /// Several members have a volume of this name.
-pub async fn volume_owner(ctx: &Context, volume: Subject<'_>) -> Result<Option<OtherMember>> {
+pub async fn volume_owner(ctx: &Context, volume: NamedVolume<'_>) -> Result<Option<OtherMember>> {
     let find = |tx: &mut Tx<'_>| match volume.owner(tx) {
         // The handler reports what is missing.
         Err(error) if error.kind == error::Kind::NotFound => Ok(None),

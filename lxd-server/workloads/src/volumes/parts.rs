@@ -8,7 +8,7 @@ use super::snapshots::{self, Taken};
 use super::{object, pool};
 use crate::data::dates::time;
 use crate::data::snapshot_names::{self, used_names};
-use crate::data::snapshots::Contents;
+use crate::data::snapshots::SnapshotContents;
 use base::id::{InstanceId, SnapshotId};
 use host::storage;
 use host::storage::volumes::{Origin, check_snapshot_size, require_room};
@@ -76,7 +76,7 @@ impl Part {
         volume_lock(self.volume.id)
     }
 
-    pub(crate) fn contents(&self) -> Contents {
+    pub(crate) fn contents(&self) -> SnapshotContents {
         snapshots::contents(&self.volume, &self.snapshot)
     }
 

@@ -4,7 +4,7 @@ use super::copy::{find_source, gone};
 use super::data::{block_size, pool_for, quota, restore_size};
 use super::snapshots::announce_deletion;
 use super::users::{require_stopped_users, require_unused};
-use super::{Subject, reload_named, task};
+use super::{NamedVolume, reload_named, task};
 use crate::data::original::Original;
 use crate::data::replacement::{Replacement, Supplier, compare, without_data};
 use crate::data::transfer::Purpose;
@@ -24,7 +24,7 @@ use shared_api::volumes::VolumeSource;
 /// Returns the copy on this member that a request refreshes. A missing copy has to be created.
 pub(super) async fn find(
     ctx: &Context,
-    subject: Subject<'_>,
+    subject: NamedVolume<'_>,
     source: &VolumeSource,
 ) -> Result<Option<Volume>> {
     if !source.refresh || !["copy", migration::KIND].contains(&source.kind.as_str()) {
@@ -43,7 +43,7 @@ pub(super) async fn find(
 /// those that the original does not have.
 pub(super) async fn refresh(
     ctx: &Context,
-    subject: Subject<'_>,
+    subject: NamedVolume<'_>,
     copy: Volume,
     source: VolumeSource,
 ) -> Result<Operation> {

@@ -7,7 +7,7 @@ use super::copy::{VolumeCopy, create_copy, gone};
 use super::create::{Draft, announce_arrival};
 use super::data::VolumeData;
 use super::users::require_unused;
-use super::{RENAMED, Subject, given_or, reload, task};
+use super::{NamedVolume, RENAMED, given_or, reload, task};
 use crate::data::moves::{Departure, Location, OldPlace, settle};
 use base::id::{MemberId, MoveId, VolumeId};
 use lxd_member::access::{Action, authorize, authorize_move};
@@ -32,7 +32,7 @@ use tokio_util::sync::CancellationToken;
 /// Moves a volume of this member. `target` is the new member, or `None` if that does not change.
 pub async fn relocate(
     ctx: &Context,
-    subject: Subject<'_>,
+    subject: NamedVolume<'_>,
     target: Option<&str>,
     request: VolumePost,
 ) -> Result<Operation> {
@@ -44,7 +44,7 @@ pub async fn relocate(
     let name = given_or(&request.name, subject.name);
     let pool = given_or(&request.pool, subject.pool);
     let project = given_or(&request.project, subject.project);
-    let new = Subject { pool: &pool, project: &project, name: &name, ..subject };
+    let new = NamedVolume { pool: &pool, project: &project, name: &name, ..subject };
     let node = member.as_ref().map_or(ctx.node.id(), |member| member.id);
     let project = ctx.db.read(|tx| Draft::place(tx, new, node)).await?;
     let object = super::object(&row);

@@ -2,11 +2,11 @@
 
 use super::data::{quota, restore_size};
 use super::users::require_stopped_users;
-use super::{Subject, pool, reload, reload_named, type_name};
+use super::{NamedVolume, pool, reload, reload_named, type_name};
 use crate::data::daemon_storage;
 use crate::data::dates::{limit_expiry, schedule, stored, surplus, time};
 use crate::data::snapshot_names::{self, choose, used_names};
-use crate::data::snapshots::{self, Contents, DeleteSnapshot, Target};
+use crate::data::snapshots::{self, DeleteSnapshot, SnapshotContents, Target};
 use base::clock;
 use base::failpoint::reached;
 use base::id::{SnapshotId, TemporaryId, VolumeId};
@@ -47,7 +47,10 @@ pub fn snapshot_url(volume: &Volume, snapshot: &str) -> String {
 }
 
 /// Returns the snapshots of a volume of this member, oldest first.
-pub async fn list_snapshots(ctx: &Context, subject: Subject<'_>) -> Result<Vec<VolumeSnapshot>> {
+pub async fn list_snapshots(
+    ctx: &Context,
+    subject: NamedVolume<'_>,
+) -> Result<Vec<VolumeSnapshot>> {
     let node = ctx.node.id();
     let read = ctx.db.read(|tx| {
         let volume = subject.find(tx, node)?;
@@ -61,7 +64,7 @@ pub async fn list_snapshots(ctx: &Context, subject: Subject<'_>) -> Result<Vec<V
 /// Returns a snapshot of a volume of this member.
 pub async fn get_snapshot(
     ctx: &Context,
-    subject: Subject<'_>,
+    subject: NamedVolume<'_>,
     name: &str,
 ) -> Result<VolumeSnapshot> {
     let all = list_snapshots(ctx, subject).await?;
@@ -71,7 +74,7 @@ pub async fn get_snapshot(
 /// Takes a snapshot of a volume of this member.
 pub async fn create_snapshot(
     ctx: &Context,
-    subject: Subject<'_>,
+    subject: NamedVolume<'_>,
     request: VolumeSnapshotsPost,
 ) -> Result<Operation> {
     let volume = subject.custom(ctx, ONLY_CUSTOM).await?;
@@ -96,7 +99,7 @@ pub async fn create_snapshot(
 /// Renames a snapshot of a volume of this member.
 pub async fn rename_snapshot(
     ctx: &Context,
-    subject: Subject<'_>,
+    subject: NamedVolume<'_>,
     old: &str,
     new: &str,
 ) -> Result<Operation> {
@@ -131,7 +134,7 @@ pub async fn rename_snapshot(
 /// another version.
 pub async fn set_snapshot(
     ctx: &Context,
-    subject: Subject<'_>,
+    subject: NamedVolume<'_>,
     name: &str,
     unchanged: impl Fn(&VolumeSnapshot) -> Result<()> + Sync,
     change: impl Fn(&VolumeSnapshot) -> VolumeSnapshotPut + Sync,
@@ -156,7 +159,11 @@ pub async fn set_snapshot(
 }
 
 /// Deletes a snapshot of a volume of this member.
-pub async fn delete_snapshot(ctx: &Context, subject: Subject<'_>, name: &str) -> Result<Operation> {
+pub async fn delete_snapshot(
+    ctx: &Context,
+    subject: NamedVolume<'_>,
+    name: &str,
+) -> Result<Operation> {
     let (volume, taken) = find(ctx, subject, name).await?;
     let task = task("Deleting storage volume snapshot", subject);
     let who = subject.who.clone();
@@ -168,7 +175,7 @@ pub async fn delete_snapshot(ctx: &Context, subject: Subject<'_>, name: &str) ->
 }
 
 /// Replaces the files of a volume of this member with those of a snapshot.
-pub(super) async fn restore(ctx: &Context, subject: Subject<'_>, name: &str) -> Result<()> {
+pub(super) async fn restore(ctx: &Context, subject: NamedVolume<'_>, name: &str) -> Result<()> {
     let volume = subject.custom(ctx, ONLY_CUSTOM).await?;
     let id = volume.id;
     let restored = ctx.jobs.run(ctx, "Restoring storage volume", [volume_lock(id)], async |_| {
@@ -377,7 +384,7 @@ pub(super) fn announce_deletion(ctx: &Context, who: &Caller, volume: &Volume, na
 }
 
 /// Returns a custom volume of this member and the snapshot that a request changes.
-async fn find(ctx: &Context, subject: Subject<'_>, name: &str) -> Result<(Volume, Taken)> {
+async fn find(ctx: &Context, subject: NamedVolume<'_>, name: &str) -> Result<(Volume, Taken)> {
     let text = "Snapshots of instances cannot be changed with the storage API";
     with_snapshot(ctx, subject.custom(ctx, text).await?, name).await
 }
@@ -397,10 +404,10 @@ fn missing() -> Error {
     Error::not_found("Storage pool volume not found")
 }
 
-pub(super) fn contents(volume: &Volume, taken: &Taken) -> Contents {
+pub(super) fn contents(volume: &Volume, taken: &Taken) -> SnapshotContents {
     let id = taken.id;
     let name = taken.name.clone();
-    Contents { id, pool: volume.pool.clone(), volume: volume.on_host(), name }
+    SnapshotContents { id, pool: volume.pool.clone(), volume: volume.on_host(), name }
 }
 
 /// Checks a name that a client has chosen.
@@ -426,7 +433,7 @@ pub(super) fn show(volume: &Volume, taken: Taken) -> VolumeSnapshot {
 }
 
 /// Describes an operation on the snapshots of a volume. pylxd requires its resources.
-fn task(description: &str, subject: Subject<'_>) -> NewOperation {
+fn task(description: &str, subject: NamedVolume<'_>) -> NewOperation {
     let path = paths::storage_volume(subject.pool, subject.kind, subject.name);
     let urls = vec![projects::url(path, subject.project)];
     let resources = [("storage_volumes".to_owned(), urls)].into();

@@ -9,7 +9,7 @@ use crate::instances::InstanceKind;
 
 /// The owner of the checked configuration and devices.
 #[derive(Clone, Copy, Debug)]
-pub enum Subject<'a> {
+pub enum CheckedObject<'a> {
     /// A profile with this name.
     Profile(&'a str),
     /// A container with this name, whose configuration and devices include those of its profiles.
@@ -20,7 +20,7 @@ pub enum Subject<'a> {
     Volume(&'a str),
 }
 
-impl<'a> Subject<'a> {
+impl<'a> CheckedObject<'a> {
     /// Returns an instance of a type.
     pub const fn instance(kind: InstanceKind, name: &'a str) -> Self {
         match kind {
@@ -48,7 +48,7 @@ impl<'a> Subject<'a> {
     }
 }
 
-impl fmt::Display for Subject<'_> {
+impl fmt::Display for CheckedObject<'_> {
     fn fmt(&self, formatter: &mut fmt::Formatter) -> fmt::Result {
         match self {
             Self::Profile(name) => write!(formatter, "profile \"{name}\""),

@@ -9,7 +9,7 @@ use futures::future::LocalBoxFuture;
 use regex_lite::Regex;
 use tokio::time::timeout;
 
-use super::report::{Outcome, Status, Subject};
+use super::report::{Outcome, PlacedCheck, Status};
 use crate::ui::Ui;
 use crate::{clock, error};
 
@@ -18,7 +18,7 @@ const CHECK_LIMIT: Duration = Duration::from_mins(15);
 
 pub(super) struct Journal<'a> {
     outcomes: RefCell<Vec<Outcome>>,
-    on_start: &'a dyn Fn(&Subject),
+    on_start: &'a dyn Fn(&PlacedCheck),
 }
 
 /// The error with which a check reports that it cannot run.
@@ -27,26 +27,26 @@ pub(super) struct Journal<'a> {
 pub(super) struct Skipped(pub(super) String);
 
 impl<'a> Journal<'a> {
-    pub(super) fn new(on_start: &'a dyn Fn(&Subject)) -> Self {
+    pub(super) fn new(on_start: &'a dyn Fn(&PlacedCheck)) -> Self {
         Self { outcomes: RefCell::default(), on_start }
     }
 
     /// Runs a check, and returns its value if it has passed.
     pub(super) fn check<'w, T: 'w>(
         &'w self,
-        subject: Subject,
+        subject: PlacedCheck,
         work: impl Future<Output = anyhow::Result<T>> + 'w,
     ) -> LocalBoxFuture<'w, Option<T>> {
         self.measure(subject, work.boxed_local()).boxed_local()
     }
 
     /// Reports that a check begins.
-    pub(super) fn announce(&self, subject: &Subject) {
+    pub(super) fn announce(&self, subject: &PlacedCheck) {
         (self.on_start)(subject);
     }
 
     /// Records an outcome that is known without running the check.
-    pub(super) fn note(&self, subject: Subject, status: Status, detail: &str) {
+    pub(super) fn note(&self, subject: PlacedCheck, status: Status, detail: &str) {
         self.record(subject, status, detail, Duration::ZERO);
     }
 
@@ -56,7 +56,7 @@ impl<'a> Journal<'a> {
 
     async fn measure<T>(
         &self,
-        subject: Subject,
+        subject: PlacedCheck,
         work: LocalBoxFuture<'_, anyhow::Result<T>>,
     ) -> Option<T> {
         self.announce(&subject);
@@ -76,7 +76,7 @@ impl<'a> Journal<'a> {
         result.ok()
     }
 
-    fn record(&self, subject: Subject, status: Status, detail: &str, time: Duration) {
+    fn record(&self, subject: PlacedCheck, status: Status, detail: &str, time: Duration) {
         self.outcomes.borrow_mut().push(Outcome {
             subject,
             status,

@@ -34,7 +34,7 @@ use crate::{clock, json};
 use checks::Run;
 use journal::Journal;
 use plan::Plan;
-use report::{Check, Report, Subject, Verdict};
+use report::{Check, PlacedCheck, Report, Verdict};
 use view::{Format, Steps};
 
 /// Test the members, storage pools and network with temporary instances
@@ -121,7 +121,7 @@ async fn test(
 ) -> anyhow::Result<Report> {
     let started_at = clock::now();
     let steps = Steps::new(ctx.ui);
-    let show = |subject: &Subject| steps.show(subject);
+    let show = |subject: &PlacedCheck| steps.show(subject);
     let journal = Journal::new(&show);
     let run = Run { ctx, client, plan, journal: &journal, uninterrupted: Mutex::default() };
     let stopped = async {
@@ -142,7 +142,7 @@ async fn test(
     };
 
     let removal = cleanup::remove(client, client.project());
-    journal.check(Subject::new(Check::Cleanup), removal).await;
+    journal.check(PlacedCheck::new(Check::Cleanup), removal).await;
 
     let mut outcomes = journal.into_outcomes();
     remedies::add(client, plan, &mut outcomes).await;

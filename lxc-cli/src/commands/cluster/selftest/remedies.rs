@@ -9,7 +9,7 @@ use shared_api::warnings::{self, Warning};
 use tokio::time::timeout;
 
 use super::plan::Plan;
-use super::report::{Check, Outcome, Status, Subject};
+use super::report::{Check, Outcome, PlacedCheck, Status};
 use crate::client::Client;
 
 /// The time after which the report does without the warnings.
@@ -43,7 +43,7 @@ pub(super) async fn add(client: &Client, plan: &Plan, outcomes: &mut [Outcome]) 
     }
 }
 
-fn explains(plan: &Plan, warning: &Warning, subject: &Subject) -> bool {
+fn explains(plan: &Plan, warning: &Warning, subject: &PlacedCheck) -> bool {
     let is_of_member = !plan.is_clustered || subject.member.as_ref() == Some(&warning.location);
     let needs_network = matches!(subject.check, Check::Dhcp | Check::Dns | Check::Ping);
 
@@ -62,7 +62,7 @@ fn explains(plan: &Plan, warning: &Warning, subject: &Subject) -> bool {
 }
 
 /// Returns the remedies for the usual causes of a failure.
-fn usual(plan: &Plan, subject: &Subject) -> Vec<Remedy> {
+fn usual(plan: &Plan, subject: &PlacedCheck) -> Vec<Remedy> {
     let doctor = |purpose| Remedy::command(purpose, "lxc cluster doctor");
     let log = Remedy::log("On the member, read the log");
     let target = shell_word(plan.backup_target.as_deref().unwrap_or_default());
@@ -136,14 +136,14 @@ fn usual(plan: &Plan, subject: &Subject) -> Vec<Remedy> {
     }
 }
 
-fn lacks_hypervisor(plan: &Plan, subject: &Subject) -> bool {
+fn lacks_hypervisor(plan: &Plan, subject: &PlacedCheck) -> bool {
     let host = plan.hosts.iter().find(|host| Some(&host.name) == subject.member.as_ref());
 
     plan.kind.needs_hypervisor()
         && host.is_some_and(|host| !host.software.instance_types.contains(&plan.kind.to_string()))
 }
 
-fn space(plan: &Plan, Subject { pool, member, .. }: &Subject) -> Remedy {
+fn space(plan: &Plan, PlacedCheck { pool, member, .. }: &PlacedCheck) -> Remedy {
     let mut command =
         format!("lxc storage info {}", shell_word(pool.as_deref().unwrap_or_default()));
     if let Some(member) = member.as_ref().filter(|_| plan.is_clustered) {

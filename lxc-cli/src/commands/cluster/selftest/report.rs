@@ -39,7 +39,7 @@ pub(super) enum Verdict {
 #[derive(Serialize)]
 pub(super) struct Outcome {
     #[serde(flatten)]
-    pub(super) subject: Subject,
+    pub(super) subject: PlacedCheck,
     pub(super) status: Status,
     pub(super) seconds: f64,
     /// The reason for any other status than `passed`.
@@ -49,7 +49,7 @@ pub(super) struct Outcome {
 
 /// A check and the place where it runs.
 #[derive(Clone, Serialize)]
-pub(super) struct Subject {
+pub(super) struct PlacedCheck {
     pub(super) check: Check,
     pub(super) pool: Option<String>,
     pub(super) member: Option<String>,
@@ -125,7 +125,7 @@ impl Verdict {
     }
 }
 
-impl Subject {
+impl PlacedCheck {
     pub(super) fn new(check: Check) -> Self {
         Self { check, pool: None, member: None }
     }

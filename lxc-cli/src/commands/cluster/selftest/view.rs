@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use clap::ValueEnum;
 
-use super::report::{Check, Outcome, Report, Status, Subject, Verdict};
+use super::report::{Check, Outcome, PlacedCheck, Report, Status, Verdict};
 use crate::table::Rows;
 use crate::ui::{Progress, Ui};
 use crate::{clock, json};
@@ -43,7 +43,7 @@ impl Steps {
         Self { ui, shown: RefCell::default(), spinner: RefCell::default() }
     }
 
-    pub(super) fn show(&self, Subject { check, pool, .. }: &Subject) {
+    pub(super) fn show(&self, PlacedCheck { check, pool, .. }: &PlacedCheck) {
         let line = match pool {
             Some(pool) => format!("{} in the pool {pool}", activity(*check)),
             None => activity(*check).to_owned(),
@@ -184,7 +184,7 @@ mod tests {
     #[test]
     fn only_members_with_another_outcome_get_another_row() {
         let mut outcomes = Vec::from_iter((1..=50).map(|number| Outcome {
-            subject: Subject::new(Check::Move).in_pool("local").on(format!("node{number}")),
+            subject: PlacedCheck::new(Check::Move).in_pool("local").on(format!("node{number}")),
             status: Status::Passed,
             seconds: f64::from(number),
             detail: String::new(),

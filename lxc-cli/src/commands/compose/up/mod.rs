@@ -20,7 +20,7 @@ use shared_api::projects::DEFAULT;
 use shared_api::{extensions, paths};
 
 use super::images::{self, Images};
-use super::power::{self, Patience, Phase};
+use super::power::{self, Phase, WaitOptions};
 use super::site::{self, Found, Settings};
 use super::stack::{Stack, UNPROVEN, UPDATING, member, service};
 use super::{Choice, network, snapshots, warn};
@@ -61,7 +61,7 @@ pub(super) struct Arguments {
     #[arg(long, value_name = "member")]
     target: Option<String>,
     #[command(flatten)]
-    patience: Patience,
+    waiting: WaitOptions,
 }
 
 /// The inputs of the steps.
@@ -225,7 +225,7 @@ impl Up<'_> {
         let Self { stack, plan, .. } = self;
         if !stack.is_dry {
             let names = Vec::from_iter(plan.instances.iter().map(|planned| planned.name.as_str()));
-            power::start(stack, &names, &self.arguments.patience).await?;
+            power::start(stack, &names, &self.arguments.waiting).await?;
             stack.record(UNPROVEN, "").await?;
 
             let place =

@@ -2,7 +2,7 @@
 
 use shared_api::load_balancers::NetworkLoadBalancer;
 
-use crate::commands::configured::Subject;
+use crate::commands::configured::NamedObject;
 use crate::context::Context;
 
 /// Delete network load balancers
@@ -10,7 +10,7 @@ use crate::context::Context;
 #[command(visible_alias = "rm")]
 pub(crate) struct Arguments {
     #[command(flatten)]
-    subject: Subject<NetworkLoadBalancer>,
+    subject: NamedObject<NetworkLoadBalancer>,
 }
 
 pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<()> {

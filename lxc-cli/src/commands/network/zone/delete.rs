@@ -2,7 +2,7 @@
 
 use shared_api::zones::NetworkZone;
 
-use crate::commands::configured::Subject;
+use crate::commands::configured::NamedObject;
 use crate::context::Context;
 
 /// Delete network zones
@@ -10,7 +10,7 @@ use crate::context::Context;
 #[command(visible_alias = "rm")]
 pub(crate) struct Arguments {
     #[command(flatten)]
-    subject: Subject<NetworkZone>,
+    subject: NamedObject<NetworkZone>,
 }
 
 pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<()> {

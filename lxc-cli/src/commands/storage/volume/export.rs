@@ -6,7 +6,7 @@ use anyhow::ensure;
 use reqwest::Response;
 use shared_api::volumes::CUSTOM;
 
-use super::{Located, Subject};
+use super::{Located, VolumeArgument};
 use crate::commands::exports::{self, Backup, FILE, Format, save_file};
 use crate::context::Context;
 
@@ -14,7 +14,7 @@ use crate::context::Context;
 #[derive(clap::Args)]
 pub(crate) struct Arguments {
     #[command(flatten)]
-    subject: Subject,
+    subject: VolumeArgument,
     /// Name of the new file, or - for standard output
     #[arg(value_name = "file", default_value = FILE)]
     file: PathBuf,
@@ -41,7 +41,7 @@ impl Located {
     /// Returns a backup of the volume with its snapshots.
     pub(super) fn backup(&self, format: Format) -> Backup<'_> {
         let member = self.target.as_deref();
-        let subject = exports::Subject::Volume { pool: &self.pool, name: &self.volume, member };
+        let subject = exports::Exported::Volume { pool: &self.pool, name: &self.volume, member };
         Backup { client: &self.client, subject, has_snapshots: true, disk_volumes: "", format }
     }
 }

@@ -7,7 +7,7 @@ use shared_api::paths;
 use shared_api::size::Size;
 use shared_api::volumes::{CUSTOM, Volume, VolumeSnapshot, VolumeState};
 
-use super::Subject;
+use super::VolumeArgument;
 use crate::clock::minute;
 use crate::context::{self, Context};
 use crate::table::Rows;
@@ -16,7 +16,7 @@ use crate::table::Rows;
 #[derive(clap::Args)]
 pub(crate) struct Arguments {
     #[command(flatten)]
-    subject: Subject,
+    subject: VolumeArgument,
 }
 
 pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<()> {

@@ -89,7 +89,7 @@ pub(crate) async fn run(ctx: &Context, group: Group) -> anyhow::Result<()> {
 
 /// The volume that a command is about.
 #[derive(Args)]
-struct Subject {
+struct VolumeArgument {
     /// Name of the storage pool
     #[arg(value_name = "[remote:]pool")]
     pool: String,
@@ -131,7 +131,7 @@ struct Located {
     target: Option<String>,
 }
 
-impl Subject {
+impl VolumeArgument {
     fn locate(self, ctx: &Context) -> anyhow::Result<Located> {
         let found = Located::new(ctx, &self.pool, &self.volume, self.member.target)?;
         if found.snapshot.is_some() {

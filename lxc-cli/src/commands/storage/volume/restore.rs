@@ -2,14 +2,14 @@
 
 use shared_api::volumes::VolumePut;
 
-use super::Subject;
+use super::VolumeArgument;
 use crate::context::Context;
 
 /// Restore storage volumes from snapshots
 #[derive(clap::Args)]
 pub(crate) struct Arguments {
     #[command(flatten)]
-    subject: Subject,
+    subject: VolumeArgument,
     /// Name of the snapshot
     #[arg(value_name = "snapshot")]
     snapshot: String,

@@ -5,7 +5,7 @@ use shared_api::instances::NEVER;
 use shared_api::paths;
 use shared_api::volumes::VolumeSnapshotsPost;
 
-use super::Subject;
+use super::VolumeArgument;
 use crate::client::is_missing;
 use crate::context::Context;
 
@@ -13,7 +13,7 @@ use crate::context::Context;
 #[derive(clap::Args)]
 pub(crate) struct Arguments {
     #[command(flatten)]
-    subject: Subject,
+    subject: VolumeArgument,
     /// Name of the snapshot; the default follows `snapshots.pattern`
     #[arg(value_name = "name")]
     name: Option<String>,

@@ -19,7 +19,7 @@ use lxd_resources::model::placement::{Groups, Together};
 use lxd_resources::model::policy::Policy;
 use lxd_resources::model::{member, project_limits};
 use lxd_resources::owned::{self, Candidate, Candidates, Needs};
-use lxd_workloads::volumes::companions;
+use lxd_workloads::volumes::moving;
 use planner::{Instance, Member, Planner};
 use shared_api::config::instance::EVACUATED_FROM;
 use shared_api::config::placement::GROUP;
@@ -97,7 +97,7 @@ fn may_move(
         return Ok(false);
     }
 
-    let movable = companions::movable(tx, instance)?;
+    let movable = moving::movable(tx, instance)?;
     Ok(obstacle(instance, mode_of(instance, ""), shared, &movable).is_none()
         && member.is_allowed(&Policy::of(tx, &Caller::Daemon, &row.project)?)
         && check_substitutes(tx, member, instance).is_ok()

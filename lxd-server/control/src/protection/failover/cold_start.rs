@@ -20,7 +20,7 @@ use std::time::{Duration, Instant};
 use tokio::time::{self, sleep};
 
 /// Time from the fence of a member to its failover. Servers can take minutes to reach their boot loader.
-const PATIENCE: Duration = Duration::from_secs(300);
+const WAIT_MAX: Duration = Duration::from_secs(300);
 /// Pause after which the members are asked again.
 const PAUSE: Duration = Duration::from_secs(5);
 
@@ -51,12 +51,12 @@ pub(super) async fn wait(ctx: &Context, fence: ExpiredFence, since: Instant) -> 
     postpone(since.into(), || is_awaited().boxed()).await
 }
 
-/// Waits until a member is no longer awaited, or the patience has ended.
+/// Waits until a member is no longer awaited, or [`WAIT_MAX`] has passed.
 async fn postpone<'a>(
     since: time::Instant,
     is_awaited: impl Fn() -> BoxFuture<'a, Result<bool>>,
 ) -> Result<()> {
-    while since.elapsed() < PATIENCE && is_awaited().await? {
+    while since.elapsed() < WAIT_MAX && is_awaited().await? {
         sleep(PAUSE).await;
     }
     Ok(())

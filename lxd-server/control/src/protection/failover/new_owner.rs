@@ -60,8 +60,8 @@ pub struct Taken {
     /// The reason why the requested instance has not started, although it ran before.
     failed_start: Option<String>,
     /// The same for the other instances of its group.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    failed_mates: BTreeMap<InstanceId, String>,
+    #[serde(rename = "failed_mates", skip_serializing_if = "BTreeMap::is_empty")]
+    failed_in_group: BTreeMap<InstanceId, String>,
 }
 
 impl Taken {
@@ -72,8 +72,11 @@ impl Taken {
         requested: InstanceId,
         member: &str,
     ) -> Option<String> {
-        let reason =
-            if id == requested { self.failed_start.as_ref() } else { self.failed_mates.get(&id) };
+        let reason = if id == requested {
+            self.failed_start.as_ref()
+        } else {
+            self.failed_in_group.get(&id)
+        };
         Some(format!("It has moved to \"{member}\", but does not start there: {}", reason?))
     }
 }
@@ -245,8 +248,8 @@ impl Takeover {
             }
         }
 
-        let mut failed_mates = app_instances::start_group(ctx, &active).await?;
-        Ok(Taken { failed_start: failed_mates.remove(&self.instance), failed_mates })
+        let mut failed_in_group = app_instances::start_group(ctx, &active).await?;
+        Ok(Taken { failed_start: failed_in_group.remove(&self.instance), failed_in_group })
     }
 }
 

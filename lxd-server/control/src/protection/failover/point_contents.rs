@@ -3,7 +3,7 @@
 use base::id::{InstanceId, MemberId};
 use lxd_member::db::Tx;
 use lxd_member::db::tables::instances::State;
-use lxd_member::db::tables::replicas::{Contents, Replica, Replicated};
+use lxd_member::db::tables::replicas::{PointContents, Replica, Replicated};
 use lxd_member::db::tables::snapshots;
 use lxd_member::db::tables::volumes::{self, Kind, Volume};
 use lxd_member::error::{ErrorContext, Result};
@@ -82,7 +82,7 @@ impl Arrival {
     fn of(
         tx: &mut Tx<'_>,
         scope: &Scope,
-        held: &Contents,
+        held: &PointContents,
         group: &[InstanceId],
         node: MemberId,
     ) -> Result<Self> {
@@ -112,7 +112,7 @@ impl Arrival {
         &mut self,
         tx: &mut Tx<'_>,
         scope: &Scope,
-        held: &Contents,
+        held: &PointContents,
         all: &[Arriving],
     ) -> Result<()> {
         let row = &scope.instance.row;
@@ -191,7 +191,7 @@ impl Arriving {
     }
 
     /// Adds the disks with which the volume was attached at the point, unless others have taken their names or paths.
-    fn attach_again(&self, held: &Contents, devices: &mut Devices) {
+    fn attach_again(&self, held: &PointContents, devices: &mut Devices) {
         let copy = held.copy_of(self.former.id);
         let Some(copy) = copy.filter(|copy| copy.name.project == self.new.name.project) else {
             return;

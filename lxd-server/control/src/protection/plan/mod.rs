@@ -135,7 +135,7 @@ pub(crate) async fn plan(
 
     // The targets of an instance depend on the rest of its group.
     let wanted = BTreeSet::from_iter(scopes.iter().map(Scope::id));
-    scopes.extend(missing_mates(ctx, &scopes, &wanted).await?);
+    scopes.extend(missing_in_groups(ctx, &scopes, &wanted).await?);
 
     let members = present_members(ctx).await?;
     let (remote, local): (Vec<_>, Vec<_>) = scopes.into_iter().partition(|scope| scope.is_remote);
@@ -169,7 +169,7 @@ pub(crate) async fn plan(
 }
 
 /// Returns the instances in the groups of these that are not `present`.
-async fn missing_mates(
+async fn missing_in_groups(
     ctx: &Context,
     scopes: &[Scope],
     present: &BTreeSet<InstanceId>,

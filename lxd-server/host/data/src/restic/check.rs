@@ -10,18 +10,18 @@ use super::run::Run;
 use super::{Error, Repository};
 
 /// The time for which a check may read nothing, because it compares the index with the files.
-const PATIENCE: Duration = Duration::from_secs(1800);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(1800);
 /// The beginnings of the lines in which `restic find` names a snapshot with a match, or with an unreadable directory.
 const MATCHES: [&str; 2] = [" ... in snapshot ", " ... which belongs to snapshot "];
 
 /// One of several parts of the data, which have about the same size.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Part {
+pub struct DataSubset {
     index: u32,
     count: u32,
 }
 
-impl Part {
+impl DataSubset {
     pub const ALL: Self = Self { index: 0, count: 1 };
 
     /// Returns the part for a turn, so that `count` consecutive turns cover all data. `count` is from 1 to 256.
@@ -43,13 +43,13 @@ impl Part {
 impl Repository {
     /// Checks the structure of all snapshots, and reads a part of the data. It takes no lock, so a backup or a prune at
     /// the same time can look like damage.
-    pub async fn check(&self, part: Part) -> Result<Option<Damage>, Error> {
+    pub async fn check(&self, part: DataSubset) -> Result<Option<Damage>, Error> {
         let repository = Self { findings: Findings::default(), ..self.clone() };
         repository.run_check(Run::reading(&repository, ["check"]), part).await
     }
 
     /// Like [`Self::check`], with a lock that keeps backups and prunes away.
-    pub async fn check_exclusively(&self, part: Part) -> Result<Option<Damage>, Error> {
+    pub async fn check_exclusively(&self, part: DataSubset) -> Result<Option<Damage>, Error> {
         let repository = Self { findings: Findings::default(), ..self.clone() };
         let damage = repository.run_check(Run::writing(&repository, ["check"]), part).await?;
         if damage.is_some() {
@@ -67,20 +67,21 @@ impl Repository {
         for (option, ids) in [("--pack", &damage.packs), ("--blob", &damage.blobs)] {
             if !ids.is_empty() {
                 let run = Run::reading(self, ["find", option, "--cache-dir"]).args([cache.path()]);
-                snapshots.extend(run.args(ids).patience(PATIENCE).parse(parse_matches).await?);
+                snapshots
+                    .extend(run.args(ids).idle_timeout(IDLE_TIMEOUT).parse(parse_matches).await?);
             }
         }
         Ok(snapshots)
     }
 
     /// Runs a check of one part. A failure counts as damage if the messages of restic have reported any.
-    async fn run_check(&self, run: Run<'_>, part: Part) -> Result<Option<Damage>, Error> {
+    async fn run_check(&self, run: Run<'_>, part: DataSubset) -> Result<Option<Damage>, Error> {
         // A killed check would leave its temporary cache in the usual one.
         let cache = self.scratch()?;
         let subset = format!("--read-data-subset={}/{}", part.index + 1, part.count);
         let run = run.args([subset.as_str(), "--cache-dir"]).args([cache.path()]);
 
-        match run.patience(PATIENCE).finish().await {
+        match run.idle_timeout(IDLE_TIMEOUT).finish().await {
             Ok(()) => Ok(None),
             Err(Error::Cancelled) => Err(Error::Cancelled),
             Err(error) => self.findings.take().map(Some).ok_or(error),

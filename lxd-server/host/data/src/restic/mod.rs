@@ -16,7 +16,7 @@ mod restore;
 mod run;
 mod store;
 
-pub use check::Part;
+pub use check::DataSubset;
 pub use damage::{Damage, Findings};
 pub use disks::supports_pieces;
 pub use error::Error;
@@ -38,7 +38,7 @@ use run::Run;
 /// The time in which a repository must open.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(30);
 /// The time for which a prune may read nothing, because it deletes files.
-const PRUNE_PATIENCE: Duration = Duration::from_secs(1800);
+const PRUNE_IDLE_TIMEOUT: Duration = Duration::from_secs(1800);
 /// The ids on one command line.
 const IDS_MAX: usize = 5000;
 
@@ -124,7 +124,7 @@ impl Repository {
 
     /// Deletes the data that no snapshot needs.
     pub async fn prune(&self) -> Result<(), Error> {
-        self.delete(Run::writing(self, ["prune"]).patience(PRUNE_PATIENCE)).await
+        self.delete(Run::writing(self, ["prune"]).idle_timeout(PRUNE_IDLE_TIMEOUT)).await
     }
 
     /// Returns the host names in the present locks, each once.

@@ -21,7 +21,7 @@ use super::{Error, Problems, Repository};
 use host_system::programs::{self, Program};
 
 /// The default time after which an idle process has stalled.
-const PATIENCE: Duration = Duration::from_secs(120);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(120);
 /// The interval in which the progress of a process is checked.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// The bytes that count as progress. An idle process also reads a few.
@@ -38,7 +38,7 @@ pub(super) struct Run<'a> {
     args: Vec<OsString>,
     takes_lock: bool,
     sees_processes: bool,
-    patience: Duration,
+    idle_timeout: Duration,
     /// The directories that it sees below its working directory, in the order of mounting.
     mounts: Vec<Mount<'a>>,
     /// The mounts of fsmount(2) that follow, by their paths relative to the working directory.
@@ -73,7 +73,7 @@ impl<'a> Run<'a> {
             args: args.map(OsString::from).into(),
             takes_lock: true,
             sees_processes: true,
-            patience: PATIENCE,
+            idle_timeout: IDLE_TIMEOUT,
             mounts: Vec::new(),
             attachments: BTreeMap::new(),
         }
@@ -85,8 +85,8 @@ impl<'a> Run<'a> {
     }
 
     /// Sets the time for which the process may be idle.
-    pub(super) fn patience(self, patience: Duration) -> Self {
-        Self { patience, ..self }
+    pub(super) fn idle_timeout(self, idle_timeout: Duration) -> Self {
+        Self { idle_timeout, ..self }
     }
 
     /// Runs the command in an empty PID namespace.
@@ -165,7 +165,7 @@ impl<'a> Run<'a> {
                 biased;
                 () = programs::cancelled() => Err(Error::Cancelled),
                 followed = messages.follow(stderr) => followed,
-                () = self.stalled(pid) => Err(Error::NoResponse(self.patience)),
+                () = self.stalled(pid) => Err(Error::NoResponse(self.idle_timeout)),
             };
             watched.inspect_err(|_| failed.cancel())
         };
@@ -192,7 +192,7 @@ impl<'a> Run<'a> {
     async fn stalled(&self, pid: u32) {
         let mut known = 0;
         let mut idle = Duration::ZERO;
-        while idle < self.patience {
+        while idle < self.idle_timeout {
             tokio::time::sleep(CHECK_INTERVAL).await;
             match self.activity(pid) {
                 Some(bytes) if bytes < known + PROGRESS_BYTES => idle += CHECK_INTERVAL,

@@ -54,7 +54,7 @@ pub async fn probe(pool: &Pool) -> Result<(), Error> {
 
     tokio::select! {
         biased;
-        () = patience(pool) => {
+        () = time_out(pool) => {
             hangs.send_replace(true);
             Err(Failure::Hanging(pool.path()).into())
         }
@@ -156,7 +156,7 @@ fn classify(path: &Path, error: io::Error) -> Error {
 }
 
 /// Waits until a probe counts as hanging. Counting the seconds excludes a time in which the whole daemon was paused.
-async fn patience(pool: &Pool) {
+async fn time_out(pool: &Pool) {
     for _ in 0..limits::POOL_TIMEOUT.as_secs() {
         // The probe's own read can cause the suspension, and then never returns.
         if is_suspended(pool) {

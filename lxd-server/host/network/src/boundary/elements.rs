@@ -6,14 +6,14 @@ use std::net::{IpAddr, Ipv6Addr};
 
 use base::id::ProjectId;
 
-use super::{Nic, Owner, Part, Port};
+use super::{Nic, Owner, OwnerInterfaces, Port};
 use crate::hwaddr_text;
 use crate::nft::{Script, bits, nft};
 
 /// The elements of all owners.
 #[derive(Default)]
 pub(super) struct Elements {
-    parts: BTreeMap<Owner, Part>,
+    parts: BTreeMap<Owner, OwnerInterfaces>,
     /// One claim for each interface that has an element. The first one counts.
     claims: BTreeMap<Slot, Vec<Chain>>,
     /// The state in the kernel of the elements that may have changed. `None` means that one is missing there.
@@ -54,18 +54,18 @@ enum Value {
 
 impl Elements {
     /// Replaces the elements of an owner. The work does not depend on the number of others.
-    pub(super) fn set(&mut self, owner: Owner, part: Part) {
+    pub(super) fn set(&mut self, owner: Owner, part: OwnerInterfaces) {
         let former = self.parts.remove(&owner).unwrap_or_default();
         if former != part {
             List::of(&former).0.into_iter().for_each(|(slot, chain)| self.release(slot, chain));
             List::of(&part).0.into_iter().for_each(|(slot, chain)| self.hold(slot, chain));
         }
-        if part != Part::default() {
+        if part != OwnerInterfaces::default() {
             self.parts.insert(owner, part);
         }
     }
 
-    pub(super) const fn parts(&self) -> &BTreeMap<Owner, Part> {
+    pub(super) const fn parts(&self) -> &BTreeMap<Owner, OwnerInterfaces> {
         &self.parts
     }
 
@@ -118,7 +118,7 @@ impl Elements {
 }
 
 impl List {
-    fn of(part: &Part) -> Self {
+    fn of(part: &OwnerInterfaces) -> Self {
         let mut all = Self(Vec::new());
         part.nics.iter().for_each(|nic| all.add_nic(nic));
         part.ports.iter().for_each(|port| all.add_port(port));
@@ -230,7 +230,7 @@ mod tests {
                 addresses: vec![[10, 0, 0, 5].into()],
                 is_free_in_ipv4: false,
             };
-            Part { nics: vec![nic], ports: Vec::new() }
+            OwnerInterfaces { nics: vec![nic], ports: Vec::new() }
         };
         let mut elements = Elements::default();
         let mut change = |number: u8, part| {
@@ -240,10 +240,10 @@ mod tests {
 
         assert!(change(1, part(1)).contains("add element inet t tenant_ip { 10.0.0.5 }"));
         assert_eq!(change(1, part(1)), "");
-        for script in [change(2, part(2)), change(2, Part::default())] {
+        for script in [change(2, part(2)), change(2, OwnerInterfaces::default())] {
             assert!(script.contains("02:00:00:00:00:02") && !script.contains("10.0.0.5"));
         }
-        let last = change(1, Part::default());
+        let last = change(1, OwnerInterfaces::default());
         assert!(last.contains("delete element inet t tenant_ip { 10.0.0.5 }"), "{last}");
     }
 }

@@ -88,7 +88,7 @@ pub type Owner = Option<InstanceId>;
 
 /// The interfaces of an [`Owner`], and their ports on this host.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Part {
+pub struct OwnerInterfaces {
     pub nics: Vec<Nic>,
     pub ports: Vec<Port>,
 }
@@ -121,7 +121,7 @@ impl Boundary {
     }
 
     /// Replaces the part of an owner for the next [`Self::apply`], whose layout must have its zones.
-    pub fn set(&mut self, owner: Owner, part: Part) {
+    pub fn set(&mut self, owner: Owner, part: OwnerInterfaces) {
         self.elements.set(owner, part);
     }
 

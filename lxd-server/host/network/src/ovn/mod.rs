@@ -7,9 +7,7 @@ pub mod chassis;
 mod northbound;
 mod topology;
 
-pub use northbound::{
-    Contents, Northbound, Tls, acl_log_prefix, port_name, router_hwaddr, servers,
-};
+pub use northbound::{Northbound, Tables, Tls, acl_log_prefix, port_name, router_hwaddr, servers};
 pub use topology::{Acl, Logical, Peer, Port, Topology, Uplink};
 
 use host_system::programs;

@@ -51,12 +51,12 @@ pub struct Object {
     /// The configuration keys that all members share.
     pub config: Map,
     /// The parts on the members, sorted by member name.
-    pub parts: Vec<Part>,
+    pub parts: Vec<MemberPart>,
 }
 
 /// The part of an object on one member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Part {
+pub struct MemberPart {
     /// The node id of the member.
     pub node: MemberId,
     /// The name of the member.
@@ -134,7 +134,7 @@ pub(super) const IS_LOGICAL: &str = "networks.type = 3";
 
 impl Object {
     /// Returns the part on a member.
-    pub fn part(&self, node: MemberId) -> Option<&Part> {
+    pub fn part(&self, node: MemberId) -> Option<&MemberPart> {
         self.parts.iter().find(|part| part.node == node)
     }
 
@@ -394,9 +394,9 @@ struct PartRow {
 }
 
 impl PartRow {
-    fn into_part(self) -> Part {
+    fn into_part(self) -> MemberPart {
         let Self { node, member, state: number } = self;
-        Part { node, member, state: state(number), config: Map::new() }
+        MemberPart { node, member, state: state(number), config: Map::new() }
     }
 }
 
@@ -436,7 +436,7 @@ mod tests {
         });
         write.await.unwrap();
         let stored = db.read(|tx| tables.by_name(tx, "one")).await.unwrap().unwrap();
-        let part = Part {
+        let part = MemberPart {
             node: MemberId::new(1),
             member: "none".to_owned(),
             state: State::Pending,

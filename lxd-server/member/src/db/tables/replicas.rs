@@ -22,7 +22,7 @@ pub struct Replica {
     pub instance: InstanceId,
     /// The node id of the holder.
     pub node: MemberId,
-    pub contents: Option<Contents>,
+    pub contents: Option<PointContents>,
     /// The latest time at which the instance had the data. Without it, the contents are only the base of the next round.
     pub taken: Option<Timestamp>,
     /// The only round or takeover that may change the contents.
@@ -33,7 +33,7 @@ pub struct Replica {
 
 /// The volumes of an instance at one moment.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Contents {
+pub struct PointContents {
     pub point: PointId,
     /// The root volume comes first.
     pub volumes: Vec<Replicated>,
@@ -54,7 +54,7 @@ pub struct Contents {
     pub is_replaced: bool,
 }
 
-impl Contents {
+impl PointContents {
     /// Returns the keys of the image at the point, if an instance with this configuration has another one by now.
     pub fn former_image(&self, config: &Map) -> Option<&Map> {
         self.image.as_ref().filter(|keys| keys.get(BASE_IMAGE) != config.get(BASE_IMAGE))
@@ -100,7 +100,7 @@ impl Replica {
     }
 
     /// Returns the contents, if an instance can start from them.
-    pub fn complete(&self) -> Option<&Contents> {
+    pub fn complete(&self) -> Option<&PointContents> {
         self.taken.and(self.contents.as_ref())
     }
 
@@ -191,7 +191,7 @@ pub fn make_stale(tx: &mut Tx<'_>, id: InstanceId, holder: Option<MemberId>) -> 
         if holder.is_none_or(|holder| holder == old.node)
             && let Some(held) = old.complete()
         {
-            let contents = Some(Contents { is_in_sync: false, ..held.clone() });
+            let contents = Some(PointContents { is_in_sync: false, ..held.clone() });
             store(tx, &Replica { contents, pending: None, ..old })?;
         }
     }
@@ -203,7 +203,8 @@ pub fn make_stale(tx: &mut Tx<'_>, id: InstanceId, holder: Option<MemberId>) -> 
 pub fn outdate(tx: &mut Tx<'_>, volume: VolumeId) -> Result<()> {
     for old in with_volume(tx, volume)? {
         if let Some(held) = old.complete().filter(|held| held.copy_of(volume).is_some()) {
-            let contents = Some(Contents { is_in_sync: false, is_replaced: true, ..held.clone() });
+            let contents =
+                Some(PointContents { is_in_sync: false, is_replaced: true, ..held.clone() });
             store(tx, &Replica { contents, pending: None, ..old })?;
         }
     }

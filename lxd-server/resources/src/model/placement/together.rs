@@ -118,10 +118,10 @@ impl OfProject {
         let mut newcomers = Vec::new();
         let is_mate =
             |one: &&Grouped| one.group == name && one.node == row.node && one.id != row.id;
-        for mate in self.instances.iter().filter(is_mate) {
-            match mate.state {
-                State::Ready => ready.push((mate.created, mate.id)),
-                State::Creating | State::Deleting => newcomers.push(mate.id),
+        for other in self.instances.iter().filter(is_mate) {
+            match other.state {
+                State::Ready => ready.push((other.created, other.id)),
+                State::Creating | State::Deleting => newcomers.push(other.id),
             }
         }
 

@@ -16,7 +16,7 @@ use crate::model::instance_view::{InstanceView, Selection};
 use base::id::InstanceId;
 use futures::FutureExt;
 use host::instance::{BridgePort, Instance, interface_index};
-use host::network::boundary::{Boundary, Dropped, Layout, Nic, Part, Port};
+use host::network::boundary::{Boundary, Dropped, Layout, Nic, OwnerInterfaces, Port};
 use lxd_member::context::Context;
 use lxd_member::db::Changes;
 use lxd_member::db::tables::instances;
@@ -196,7 +196,8 @@ impl Enforcer {
 
     async fn write(&mut self, layout: &Layout, routers: &[Nic]) -> Result<()> {
         let routers = routers.iter().filter(|nic| layout.zones.contains(&nic.zone));
-        self.boundary.set(None, Part { nics: routers.cloned().collect(), ports: Vec::new() });
+        self.boundary
+            .set(None, OwnerInterfaces { nics: routers.cloned().collect(), ports: Vec::new() });
         for id in mem::take(&mut self.changed) {
             self.boundary.set(Some(id), self.part(id, layout).unwrap_or_default());
         }
@@ -204,14 +205,14 @@ impl Enforcer {
         self.boundary.apply(layout).await.map_err(|error| host_error(&error))
     }
 
-    fn part(&self, id: InstanceId, layout: &Layout) -> Option<Part> {
+    fn part(&self, id: InstanceId, layout: &Layout) -> Option<OwnerInterfaces> {
         // The project can have gained its restrictions since the layout was read.
         let tenant = self.tenant(id).filter(|tenant| layout.zones.contains(&tenant.zone))?;
 
         let attached = self.attached.get(&id).into_iter().flatten();
         let all = BTreeSet::from_iter(tenant.ports.iter().chain(attached)).into_iter();
         let enclosed = all.filter(|port| layout.bridges.iter().any(|one| one.name == port.bridge));
-        Some(Part {
+        Some(OwnerInterfaces {
             nics: tenant.nics.values().cloned().collect(),
             ports: enclosed.map(|port| port_of(tenant, port)).collect(),
         })

@@ -80,7 +80,7 @@ fn address(networks: &[Object], node: MemberId) -> Option<IpAddr> {
 #[cfg(test)]
 pub(super) mod tests {
     use super::*;
-    use lxd_member::db::tables::objects::{Part, State};
+    use lxd_member::db::tables::objects::{MemberPart, State};
     use shared_api::config::Map;
 
     const FAN: &str = "bridge.mode=fan fan.underlay_subnet=10.1.0.0/24";
@@ -92,7 +92,7 @@ pub(super) mod tests {
             Map::from_iter(pairs.map(|(key, value)| (key.to_owned(), value.to_owned())))
         };
         let state = State::Created;
-        let parts = (1..).zip(members).map(|(node, own)| Part {
+        let parts = (1..).zip(members).map(|(node, own)| MemberPart {
             node: MemberId::new(node),
             member: format!("node{node}"),
             state,

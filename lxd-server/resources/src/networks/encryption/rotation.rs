@@ -17,7 +17,7 @@ use futures::FutureExt;
 use host::network::{Attachment, KeyFiles, PublicKey};
 use jiff::Timestamp;
 use lxd_member::context::Context;
-use lxd_member::db::tables::objects::{NETWORKS, Object, Part};
+use lxd_member::db::tables::objects::{MemberPart, NETWORKS, Object};
 use lxd_member::db::{Changes, Tx};
 use lxd_member::error::{Error, Result};
 use lxd_member::peers::lookup::{self, OtherMember};
@@ -113,7 +113,7 @@ pub fn expire_keys(tx: &mut Tx<'_>) -> Result<()> {
 /// Returns an error until all members have replaced the keys of [`expire_keys`].
 pub fn require_replaced(tx: &mut Tx<'_>) -> Result<()> {
     for network in encrypted(tx)? {
-        if let Some(Part { member, .. }) = expired(&network, AT_ONCE).next() {
+        if let Some(MemberPart { member, .. }) = expired(&network, AT_ONCE).next() {
             return Err(Error::unavailable(format_args!(
                 "The key rotation is waiting for {member} to replace its key of the network \"{}\". It continues \
                  automatically when the network runs on all members",
@@ -219,13 +219,13 @@ fn next_to_rotate(link: &Link, now: Timestamp) -> Option<MemberId> {
 }
 
 /// Returns the members whose keys have expired, or whose rotations are unfinished.
-fn expired(network: &Object, now: Timestamp) -> impl Iterator<Item = &Part> {
-    with_keys(network).filter(move |Part { config, .. }| {
+fn expired(network: &Object, now: Timestamp) -> impl Iterator<Item = &MemberPart> {
+    with_keys(network).filter(move |MemberPart { config, .. }| {
         published(config).len() > 1 || encryption::key_expiry(config).is_none_or(|at| at <= now)
     })
 }
 
-fn with_keys(network: &Object) -> impl Iterator<Item = &Part> {
+fn with_keys(network: &Object) -> impl Iterator<Item = &MemberPart> {
     network.parts.iter().filter(|part| !published(&part.config).is_empty())
 }
 

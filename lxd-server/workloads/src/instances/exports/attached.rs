@@ -4,7 +4,7 @@ use crate::data::dates::time;
 use crate::data::foreign::Foreign;
 use crate::instances::copied_volumes::free_name;
 use crate::instances::create::Draft;
-use crate::volumes::{CUSTOM, NewDisk, Subject, devices_of, parts};
+use crate::volumes::{CUSTOM, NamedVolume, NewDisk, devices_of, parts};
 use base::id::VolumeId;
 use lxd_member::context::Context;
 use lxd_member::db::tables::snapshots::Snapshot;
@@ -64,7 +64,7 @@ pub(in crate::instances) async fn add(
         }
 
         let Draft { who, project, .. } = &*draft;
-        let subject = Subject { who, project, pool: &pool, kind: CUSTOM, name: &name };
+        let subject = NamedVolume { who, project, pool: &pool, kind: CUSTOM, name: &name };
         let data = data.attached(number).await?;
         let new = Box::pin(NewDisk::exported(ctx, subject, disks.clone(), index, data)).await;
         let new = new

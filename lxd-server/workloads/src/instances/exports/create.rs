@@ -7,7 +7,7 @@ use crate::data::transfer::{LocalVolume, Reading, parts, read_together};
 use crate::instances::{available_pool, get, identities, lock_here, on_host, task};
 use crate::volumes::exclusive::{Disk, Selection, disks_of};
 use crate::volumes::{devices_of, export_index};
-use host::export::Contents;
+use host::export::NewExport;
 use host::instance;
 use host::storage::volumes::disk_length;
 use lxd_member::access::{Action, Caller};
@@ -147,7 +147,7 @@ impl Order {
             }
 
             let read = async move |volumes: Vec<PathBuf>| {
-                to.write(ctx, &Contents { index, volumes }, &self.compression).await
+                to.write(ctx, &NewExport { index, volumes }, &self.compression).await
             };
             Box::pin(read_together(ctx, job, id, &all, read)).await
         };

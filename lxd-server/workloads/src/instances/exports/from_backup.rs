@@ -42,7 +42,7 @@ use lxd_resources::model::root_disk::{self, RootDisk};
 use lxd_resources::pools;
 use serde::{Deserialize, Serialize};
 use shared_api::config::instance::{APPLY_TEMPLATE, PARTLY_RESTORED, remove_state_keys};
-use shared_api::config::restrictions::Subject;
+use shared_api::config::restrictions::CheckedObject;
 use shared_api::config::{Effective, Map, setting, start_protection};
 use shared_api::exports::{Index, Overrides};
 use shared_api::instances::identity::{is_own_key, remove_own_keys};
@@ -271,7 +271,7 @@ fn admit(
     remove_own_keys(&mut config);
     disk::add_length(&mut config, index);
     config.remove(APPLY_TEMPLATE);
-    let subject = Subject::instance(present.kind, &present.name);
+    let subject = CheckedObject::instance(present.kind, &present.name);
     admission::drop_host_keys(&Policy::of(tx, who, &present.project)?, subject, &mut config);
     config.extend(present.config.clone().into_iter().filter(|(key, _)| is_own_key(key)));
     let mut saved = Saved {

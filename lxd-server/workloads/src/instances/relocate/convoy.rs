@@ -8,7 +8,7 @@ use crate::data::{claims, pause};
 use crate::instances::{require_here, state};
 use crate::replicas::round::Occasion;
 use crate::replicas::scope::{self, Scope};
-use crate::volumes::companions::Companion;
+use crate::volumes::moving::MovingVolume;
 use base::id::InstanceId;
 use lxd_member::access::{Object, authorize_move};
 use lxd_member::context::Context;
@@ -247,7 +247,7 @@ impl<'a> Convoy<'a> {
             objects.extend([data_lock(instance.volume()), place_lock(*instance)]);
             objects.extend(new.volumes.iter().map(|one| volume_lock(one.original)));
             if self.request.receiver.is_none() {
-                objects.extend(new.volumes.iter().map(Companion::receiver_lock));
+                objects.extend(new.volumes.iter().map(MovingVolume::receiver_lock));
             }
         }
 
@@ -290,23 +290,25 @@ impl<'a> Convoy<'a> {
     async fn hand_over(
         self,
         job: &mut Job,
-        mut mates: Vec<Leg>,
+        mut rest_of_group: Vec<Leg>,
         stopped: &CancellationToken,
     ) -> Result<Handover> {
         let Self { ctx, request: Relocation { receiver, progress, .. }, .. } = self;
         let mut places = Vec::new();
-        for Leg { instance, new } in &mates {
+        for Leg { instance, new } in &rest_of_group {
             let row = ctx.db.read_local(|tx| expand::by_id(tx, *instance)).await?.row;
             places.push(MovingData::new(new, &row));
         }
-        let first = mates.remove(0);
+        let first = rest_of_group.remove(0);
         let old = places.remove(0);
 
         // The receiver's write needs all reservations, so closing any of the moves decides about all.
         let node = receiver.map_or(ctx.node.id(), |member| member.id);
-        let _awaited =
-            ctx.jobs.lock(Vec::from_iter(mates.iter().map(|leg| awaited(leg.new.id)))).await;
-        for (place, leg) in places.iter().zip(&mates) {
+        let _awaited = ctx
+            .jobs
+            .lock(Vec::from_iter(rest_of_group.iter().map(|leg| awaited(leg.new.id))))
+            .await;
+        for (place, leg) in places.iter().zip(&rest_of_group) {
             job.undo(place).await?;
             place.begin(ctx, &leg.new, node).await?;
         }
@@ -318,7 +320,7 @@ impl<'a> Convoy<'a> {
             old,
             receiver,
             path: &paths::internal_instance_move(first.instance.get()),
-            request: &Move { mates, ..first.new },
+            request: &Move { rest_of_group, ..first.new },
             progress,
             urgent: stopped,
         };

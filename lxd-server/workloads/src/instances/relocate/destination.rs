@@ -12,7 +12,7 @@ use lxd_resources::model::expand::{self, Expanded};
 use lxd_resources::model::policy::Policy;
 use lxd_resources::model::{names, placement, project_limits, projects, protect, root_disk};
 use serde::{Deserialize, Serialize};
-use shared_api::config::restrictions::Subject;
+use shared_api::config::restrictions::CheckedObject;
 use shared_api::config::{Devices, Map, device, oci, usable};
 use shared_api::instances::InstancePost;
 use shared_api::instances::application::is_application;
@@ -125,7 +125,7 @@ pub(super) fn check(
 
     create::check_settings(tx, who, &counted)?;
     check_limits(tx, present, arrived)?;
-    let subject = Subject::instance(to.kind, &to.name);
+    let subject = CheckedObject::instance(to.kind, &to.name);
     policy.check(|rules| rules.check_volatile(subject, &from.config, &to.config))?;
     let stays = from.project == to.project;
     let new_keys =

@@ -21,7 +21,7 @@ pub use restart::StartMoved;
 pub use send::Relocation;
 
 use super::task;
-use crate::volumes::companions::Companion;
+use crate::volumes::moving::MovingVolume;
 use base::id::{InstanceId, MemberId, MoveId, PointId};
 use destination::Overrides;
 use lxd_member::access::{Object, authorize_move};
@@ -62,7 +62,7 @@ pub struct Move {
     /// The last start, RFC 3339, or empty.
     last_used: String,
     /// The custom volumes that move with the instance.
-    volumes: Vec<Companion>,
+    volumes: Vec<MovingVolume>,
     overrides: Overrides,
     /// The point with all data of the stopped instance, if the receiver holds a replica. In a live move, its tail has
     /// the rest.
@@ -71,8 +71,8 @@ pub struct Move {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     blueprint: Option<Box<Blueprint>>,
     /// The other instances of its group, which the same write hands over.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    mates: Vec<Leg>,
+    #[serde(rename = "mates", default, skip_serializing_if = "Vec::is_empty")]
+    rest_of_group: Vec<Leg>,
 }
 
 /// The move of one instance of a group.
@@ -99,14 +99,14 @@ impl Move {
             overrides: Overrides::default(),
             replica: None,
             blueprint: None,
-            mates: Vec::new(),
+            rest_of_group: Vec::new(),
         })
     }
 
     /// Returns the instances with their moves, if this is the move of the instance `id`.
     fn legs(&self, id: InstanceId) -> Vec<(InstanceId, &Self)> {
-        let mates = self.mates.iter().map(|leg| (leg.instance, &leg.new));
-        std::iter::once((id, self)).chain(mates).collect()
+        let rest_of_group = self.rest_of_group.iter().map(|leg| (leg.instance, &leg.new));
+        std::iter::once((id, self)).chain(rest_of_group).collect()
     }
 
     /// Returns whether the move changes nothing of an instance in this pool but its member and its name.

@@ -4,7 +4,7 @@ use super::{Move, live, receive};
 use crate::data::delete::delete_volumes;
 use crate::data::moves::{Location, OldPlace, settle};
 use crate::instances::delete::forget;
-use crate::volumes::companions::Companion;
+use crate::volumes::moving::MovingVolume;
 use base::failpoint::reached;
 use base::id::{InstanceId, MemberId, MoveId};
 use lxd_member::context::Context;
@@ -29,7 +29,7 @@ pub struct MovingData {
     pub(super) pool: String,
     name: String,
     #[serde(default)]
-    volumes: Vec<Companion>,
+    volumes: Vec<MovingVolume>,
 }
 
 impl MovingData {

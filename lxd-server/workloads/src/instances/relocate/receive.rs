@@ -8,7 +8,7 @@ use crate::data::transfer::Purpose;
 use crate::instances::values::check_privileges_of;
 use crate::instances::{addresses, admission, dependencies, state};
 use crate::instances::{require_group_start, require_shared_paths};
-use crate::volumes::companions::{Arriving, Companion};
+use crate::volumes::moving::{Arriving, MovingVolume};
 use crate::volumes::substitutes::{self, Destination};
 use crate::volumes::{Consumer, check_attached, iso_copies};
 use base::failpoint::reached;
@@ -53,13 +53,13 @@ pub fn receive_instance(ctx: &Context, id: InstanceId, new: Move) -> Result<Oper
         let mut objects = Vec::new();
         for (id, new) in &legs {
             objects.extend([data_lock(id.volume()), place_lock(*id)]);
-            objects.extend(new.volumes.iter().map(Companion::receiver_lock));
+            objects.extend(new.volumes.iter().map(MovingVolume::receiver_lock));
         }
         let steps = async |job: &mut Job| receive(&own, job, id, &new, &progress).await;
         own.jobs.run(&own, DESCRIPTION, objects, steps).await?;
 
         // A group does not return if one of its instances fails, because the others may have written since their start.
-        let active = legs.iter().filter(|(_, leg)| leg.is_active && !new.mates.is_empty());
+        let active = legs.iter().filter(|(_, leg)| leg.is_active && !new.rest_of_group.is_empty());
         let active = Vec::from_iter(active.map(|(id, _)| *id));
         require_group_start(&own, &active).await
     })
@@ -83,7 +83,7 @@ impl Undo for ArrivingData {
     }
 }
 
-/// Receives an instance and its mates, which the caller has locked. An instance without mates is also started.
+/// Receives an instance and the rest of its group, which the caller has locked. An instance without a group is also started.
 pub(super) async fn receive(
     ctx: &Context,
     job: &mut Job,
@@ -227,13 +227,13 @@ impl<'a> Reserved<'a> {
         progress: &Progress,
     ) -> Result<Handover<'a>> {
         let Self { new, former, arrived, pool, claim, volumes, .. } = self;
-        let companions = &volumes;
+        let attached = &volumes;
 
         let mut replays = Vec::new();
         if let Some(point) = new.replica {
             let place = MovingData::new(new, &arrived.row);
             let arrival =
-                replica::Arrival { place, point, instance: former.id, claim: &claim, companions };
+                replica::Arrival { place, point, instance: former.id, claim: &claim, attached };
             replays = Box::pin(arrival.activate(ctx, job)).await?;
         }
 
@@ -245,7 +245,7 @@ impl<'a> Reserved<'a> {
             disk.initialize(&pool, volume, Quota { volume: disk.limit(), project: None }).await?;
 
         if let Some(blueprint) = &new.blueprint {
-            let arrival = live::Arrival { new, blueprint, arrived: &arrived, companions, progress };
+            let arrival = live::Arrival { new, blueprint, arrived: &arrived, attached, progress };
             Box::pin(arrival.receive(ctx, replays)).await?;
         }
 

@@ -7,7 +7,7 @@ use crate::replicas::activation::Activation;
 use crate::replicas::round::{Occasion, Outcome, Round};
 use crate::replicas::scope::{self, Scope};
 use crate::replicas::{attributes, holder, live_move_lock, replica_lock, replica_locks};
-use crate::volumes::companions::Arriving;
+use crate::volumes::moving::Arriving;
 use base::id::{InstanceId, MemberId, PointId};
 use futures::FutureExt;
 use host::storage::volumes::Claim;
@@ -159,22 +159,21 @@ pub(super) struct Arrival<'a> {
     pub(super) point: PointId,
     pub(super) instance: InstanceId,
     pub(super) claim: &'a Claim,
-    pub(super) companions: &'a [Arriving],
+    pub(super) attached: &'a [Arriving],
 }
 
 impl Arrival<'_> {
     /// Creates the claimed volumes, and returns the positions in their tails.
     pub(super) async fn activate(self, ctx: &Context, job: &mut Job) -> Result<Vec<Replay>> {
-        let Self { place, point, instance: id, claim, companions } = self;
+        let Self { place, point, instance: id, claim, attached } = self;
         let node = ctx.node.id();
         let _locked = ctx.jobs.lock([replica_lock(id, node)]).await;
         let read = ctx.db.read(|tx| {
             let scope = scope::by_id(tx, id)?;
             let replica = replicas::get(tx, id, node)?.ok_or_else(outdated)?;
             let held = scope.current(&replica).filter(|held| held.point == point);
-            let held = held
-                .filter(|_| scope.volumes.len() == 1 + companions.len())
-                .ok_or_else(outdated)?;
+            let held =
+                held.filter(|_| scope.volumes.len() == 1 + attached.len()).ok_or_else(outdated)?;
             let activation = |volume| Activation::of(tx, id, held, volume);
             let all = scope.volumes.iter().map(activation).collect::<Result<Vec<_>>>()?;
             let has_snapshots = all
@@ -190,7 +189,7 @@ impl Arrival<'_> {
             return Err(Error::invalid(loss));
         }
 
-        let claims = std::iter::once(claim).chain(companions.iter().map(|one| &one.claim)).cloned();
+        let claims = std::iter::once(claim).chain(attached.iter().map(|one| &one.claim)).cloned();
         let used = UsedReplica {
             place,
             instance: id,

@@ -4,7 +4,7 @@ use super::convoy::Convoy;
 use super::live::{self, Live};
 use super::{Move, destination};
 use crate::instances::addresses;
-use crate::volumes::companions::{self, Companion};
+use crate::volumes::moving::{self, MovingVolume};
 use crate::volumes::substitutes::{self, Destination};
 use base::id::InstanceId;
 use host::instance::Machine;
@@ -82,7 +82,7 @@ impl Relocation<'_> {
         tx: &mut Tx<'_>,
         ctx: &Context,
         new: &Move,
-    ) -> Result<Vec<Companion>> {
+    ) -> Result<Vec<MovingVolume>> {
         let node = self.receiver.map_or(ctx.node.id(), |member| member.id);
         let present = expand::by_id(tx, self.instance)?;
         let arrived = destination::arrived(tx, &present, new, node)?;
@@ -98,6 +98,6 @@ impl Relocation<'_> {
         }
 
         substitutes::reject(tx, &present, Destination::of(&arrived))?;
-        companions::find(tx, self.who, new.id, &present, &arrived)
+        moving::find(tx, self.who, new.id, &present, &arrived)
     }
 }

@@ -4,7 +4,7 @@ use super::volumes::{changed_volumes, counterpart};
 use super::{find, missing, snapshot_url};
 use crate::data::dates::{stored, surplus};
 use crate::data::snapshot_names;
-use crate::data::snapshots::{Contents, DeleteSnapshot};
+use crate::data::snapshots::{DeleteSnapshot, SnapshotContents};
 use crate::instances::{lock_named, task};
 use crate::volumes::exclusive::{Selection, is_exclusive};
 use crate::volumes::parts::{self, Part};
@@ -58,7 +58,7 @@ pub async fn rename_snapshot(
                     return Err(Error::conflict(used));
                 }
                 let snapshot = by_name(&ctx, &found, &old).await?;
-                Contents::new(&found, &snapshot).rename(&ctx, job, &new).await
+                SnapshotContents::new(&found, &snapshot).rename(&ctx, job, &new).await
             });
         renamed.await?;
         let project = &found.row.project;
@@ -112,10 +112,10 @@ pub async fn delete_snapshot(
 
         // The requested snapshot comes last, so an interrupted deletion can be repeated.
         let mut all = Vec::new();
-        let mates = volumes.group(tx, &found)?.expand(tx)?;
-        for mate in mates.into_iter().filter(|mate| mate.row.id != found.row.id) {
-            authorize(who, Action::ManageSnapshots, &Object::instance(project, &mate.row.name))?;
-            all.extend(counterpart(tx, &mate, &whole)?.map(|one| (mate.row, one.name)));
+        let rest_of_group = volumes.group(tx, &found)?.expand(tx)?;
+        for other in rest_of_group.into_iter().filter(|other| other.row.id != found.row.id) {
+            authorize(who, Action::ManageSnapshots, &Object::instance(project, &other.row.name))?;
+            all.extend(counterpart(tx, &other, &whole)?.map(|one| (other.row, one.name)));
         }
         all.push((found.row, whole.name));
         Ok(all)
@@ -276,7 +276,7 @@ pub(super) async fn delete(
             return Err(changed_volumes());
         }
 
-        let contents = Contents::new(&found, &snapshot);
+        let contents = SnapshotContents::new(&found, &snapshot);
         let attached = Vec::from_iter(selected.iter().map(Part::contents));
         job.must_finish(DeleteSnapshot { contents, attached }).await?;
 

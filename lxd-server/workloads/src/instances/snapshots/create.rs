@@ -65,7 +65,7 @@ pub(super) struct Order<'a> {
 }
 
 /// A locked instance with the volumes that its snapshot includes.
-struct Subject {
+struct LockedInstance {
     row: Instance,
     disks: Vec<Disk>,
 }
@@ -94,8 +94,8 @@ pub(super) async fn take(ctx: &Context, row: &Instance, order: Order<'_>) -> Res
     for id in ids {
         let found = require_here(ctx, id, &row.project).await?;
         if id != row.id {
-            let mate = Object::instance(&row.project, &found.row.name);
-            authorize(order.who, Action::ManageSnapshots, &mate)?;
+            let other = Object::instance(&row.project, &found.row.name);
+            authorize(order.who, Action::ManageSnapshots, &other)?;
         }
 
         let disks = ctx.db.read_local(|tx| order.volumes.disks(tx, &found)).await?;
@@ -104,7 +104,7 @@ pub(super) async fn take(ctx: &Context, row: &Instance, order: Order<'_>) -> Res
             disk.authorize(order.who, Action::ManageSnapshots)?;
             objects.push(volume_lock(disk.volume.id));
         }
-        subjects.push(Subject { row: found.row, disks });
+        subjects.push(LockedInstance { row: found.row, disks });
     }
 
     let steps = async |job: &mut Job| Box::pin(order.run(ctx, job, &subjects)).await;
@@ -113,7 +113,7 @@ pub(super) async fn take(ctx: &Context, row: &Instance, order: Order<'_>) -> Res
 
 impl Order<'_> {
     /// Takes the snapshots of instances that are locked together with their disks, with one name and at one moment.
-    async fn run(self, ctx: &Context, job: &mut Job, subjects: &[Subject]) -> Result<()> {
+    async fn run(self, ctx: &Context, job: &mut Job, subjects: &[LockedInstance]) -> Result<()> {
         let Self { who, request, .. } = self;
         let mut shares = Vec::new();
         let mut used = Vec::new();
@@ -160,7 +160,7 @@ impl Order<'_> {
         stored.await?;
         reached("snapshot: stored");
 
-        for Subject { row: Instance { project, name, .. }, .. } in subjects {
+        for LockedInstance { row: Instance { project, name, .. }, .. } in subjects {
             let source = snapshot_url(project, name, &model.name);
             ctx.events.lifecycle_in(project, "instance-snapshot-created", source, who, None);
         }
@@ -169,7 +169,7 @@ impl Order<'_> {
     }
 
     /// Reads an instance whose volumes are locked by now.
-    async fn plan(self, ctx: &Context, subject: &Subject) -> Result<Share> {
+    async fn plan(self, ctx: &Context, subject: &LockedInstance) -> Result<Share> {
         let id = subject.row.id;
         let taken_by = self.taken_by;
         let last_used = ctx.local.last_used().await?.remove(&id).unwrap_or_default();

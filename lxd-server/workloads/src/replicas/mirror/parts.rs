@@ -76,7 +76,7 @@ fn read_data(mut disk: &File, header: Header, frame: &mut Vec<u8>) -> Result<()>
 #[cfg(test)]
 mod tests {
     use super::*;
-    use host::instance::writes::{Contents, Write};
+    use host::instance::writes::{RangeData, Write};
 
     #[test]
     fn parts_have_the_data_of_the_disk_in_the_order_of_the_writes() {
@@ -89,9 +89,9 @@ mod tests {
         let write = |start: usize, end: usize| Write {
             disk: 1,
             offset: start as u64,
-            contents: Contents::Data(&data[start..end]),
+            contents: RangeData::Data(&data[start..end]),
         };
-        let zeros = Write { disk: 0, offset: 3, contents: Contents::Zeros(1 << 30) };
+        let zeros = Write { disk: 0, offset: 3, contents: RangeData::Zeros(1 << 30) };
         let batch = [write(1, 5), zeros, write(9, size + 20)].map(|write| write.header());
         let mut parts = Parts::new(&disks, &batch);
 

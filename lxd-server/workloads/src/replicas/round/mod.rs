@@ -16,7 +16,7 @@ use jiff::Timestamp;
 use lxd_member::context::Context;
 use lxd_member::db::Tx;
 use lxd_member::db::tables::instances;
-use lxd_member::db::tables::replicas::{self, Contents, Replica};
+use lxd_member::db::tables::replicas::{self, PointContents, Replica};
 use lxd_member::error::{Error, Result};
 use lxd_member::operations::Progress;
 use lxd_member::peers::lookup::OtherMember;
@@ -174,7 +174,7 @@ impl<'a> Round<'a> {
     async fn update(
         &self,
         scopes: &[Scope],
-        current: Option<Vec<&Contents>>,
+        current: Option<Vec<&PointContents>>,
         later: LaterWrites,
     ) -> Result<Committed> {
         // The time precedes the search for changes, so an unchanged replica has all writes up to it.
@@ -182,7 +182,7 @@ impl<'a> Round<'a> {
         if let Some(held) = current
             && self.is_unchanged(scopes, held[0].point).await?
         {
-            let share = |(scope, held): (&Scope, &Contents)| Share {
+            let share = |(scope, held): (&Scope, &PointContents)| Share {
                 instance: scope.id(),
                 contents: held.clone(),
             };

@@ -14,9 +14,9 @@ use base::id::PointId;
 use futures::FutureExt;
 use host::instance::Mark;
 use host::storage::Pool;
-use host::storage::volumes::replica::{Capture, Part, Source};
+use host::storage::volumes::replica::{Capture, SectionHeader, Source};
 use jiff::Timestamp;
-use lxd_member::db::tables::replicas::{Contents, Replicated};
+use lxd_member::db::tables::replicas::{PointContents, Replicated};
 use lxd_member::error::Result;
 use lxd_member::jobs::Job;
 use lxd_resources::model::locks::{instance_locks, volume_lock};
@@ -36,7 +36,7 @@ struct Track<'a> {
 /// The volumes of the instances at one moment.
 struct Fixed {
     /// The last section of each volume, which has yet to be sent.
-    parts: Vec<Part>,
+    parts: Vec<SectionHeader>,
     /// A time just before that moment.
     taken: Timestamp,
 }
@@ -83,16 +83,24 @@ impl Round<'_> {
             let disks = disks(&scope.instance.devices);
             let image = Some(image_keys(&scope.instance.row.config));
             let is_in_sync = assurance.is_some();
-            let contents =
-                Contents { point, volumes, disks, tail, is_in_sync, image, is_replaced: false };
+            let contents = PointContents {
+                point,
+                volumes,
+                disks,
+                tail,
+                is_in_sync,
+                image,
+                is_replaced: false,
+            };
             Share { instance: scope.id(), contents }
         };
         let shares = Vec::from_iter(all.iter().map(share));
 
         // If the answer is lost, the database names the point as pending or as complete, and `prune` keeps both.
-        let (first, mates) = shares.split_first().ok_or_else(replaced)?;
+        let (first, rest_of_group) = shares.split_first().ok_or_else(replaced)?;
         let contents = first.contents.clone();
-        let commit = Step::Commit { contents, taken: Some(taken), mates: mates.to_vec() };
+        let commit =
+            Step::Commit { contents, taken: Some(taken), rest_of_group: rest_of_group.to_vec() };
         all[0].sender.request(commit).await?;
         Ok(Committed { shares, taken })
     }

@@ -7,7 +7,7 @@ use super::super::{shared, store};
 use super::{Occasion, Pending, Round};
 use base::id::{PointId, SnapshotId};
 use host::storage::volumes::replica::Source;
-use lxd_member::db::tables::replicas::{Contents, Replicated};
+use lxd_member::db::tables::replicas::{PointContents, Replicated};
 use lxd_member::db::tables::{snapshots, volumes as table};
 use lxd_member::error::Result;
 use lxd_member::jobs::Object;
@@ -16,7 +16,11 @@ use tokio::time::{Instant, timeout_at};
 
 impl Round<'_> {
     /// Sends the snapshots that the holder lacks, and lets it delete those that no longer exist.
-    pub(super) async fn send_snapshots(&self, scope: &Scope, mut held: Contents) -> Result<()> {
+    pub(super) async fn send_snapshots(
+        &self,
+        scope: &Scope,
+        mut held: PointContents,
+    ) -> Result<()> {
         // The remaining snapshots wait for the next round, which has newer data.
         let end = Instant::now() + scope.settings.interval;
         for volume in &scope.volumes {
@@ -46,7 +50,7 @@ impl Round<'_> {
 
                 held.volumes[index].snapshots = kept;
                 let commit =
-                    Step::Commit { contents: held.clone(), taken: None, mates: Vec::new() };
+                    Step::Commit { contents: held.clone(), taken: None, rest_of_group: Vec::new() };
                 sender.request(commit).await?;
             }
         }

@@ -10,12 +10,12 @@ use shared_api::paths;
 use super::{Run, subject};
 use crate::commands::cluster::selftest::guest::Guest;
 use crate::commands::cluster::selftest::project;
-use crate::commands::cluster::selftest::report::{Check, Status, Subject};
+use crate::commands::cluster::selftest::report::{Check, PlacedCheck, Status};
 
 /// Returns whether all members can open the target. A backup needs that, because any member may have to delete it.
 pub(super) async fn open_target(run: &Run<'_>) -> bool {
     let Some(target) = &run.plan.backup_target else { return false };
-    run.journal.announce(&Subject::new(Check::BackupTarget));
+    run.journal.announce(&PlacedCheck::new(Check::BackupTarget));
 
     let reaches =
         run.client.get::<Vec<Reach>>(&paths::of_target(paths::TARGET_STATE, target)).await;
@@ -30,7 +30,7 @@ pub(super) async fn open_target(run: &Run<'_>) -> bool {
         };
 
         let status = if problem.is_empty() { Status::Passed } else { Status::Failed };
-        run.journal.note(Subject::new(Check::BackupTarget).on(&host.name), status, &problem);
+        run.journal.note(PlacedCheck::new(Check::BackupTarget).on(&host.name), status, &problem);
         is_open &= problem.is_empty();
     }
     is_open

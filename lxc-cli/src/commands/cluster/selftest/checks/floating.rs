@@ -16,7 +16,7 @@ use shared_api::projects::{SELFTEST, is_selftest};
 use super::Run;
 use super::probes::{self, Endpoint, Family, SMALL_PACKET};
 use crate::client::Tagged;
-use crate::commands::cluster::selftest::report::{Check, Subject};
+use crate::commands::cluster::selftest::report::{Check, PlacedCheck};
 use crate::commands::cluster::selftest::{map, project, wait};
 
 /// The time in which the address has to follow its target.
@@ -37,7 +37,7 @@ pub(super) async fn all(run: &Run<'_>, endpoints: &[Endpoint<'_>]) {
     let forward = Forward { run, network: &network.name, address };
 
     if endpoints.is_empty() {
-        return run.skip(Subject::new(Check::FloatingAddress), Check::Dhcp);
+        return run.skip(PlacedCheck::new(Check::FloatingAddress), Check::Dhcp);
     }
 
     for (index, holder) in endpoints.iter().enumerate() {
@@ -45,7 +45,7 @@ pub(super) async fn all(run: &Run<'_>, endpoints: &[Endpoint<'_>]) {
         let last = endpoints.len() - 1;
         let sender = &endpoints[if index == last { 0 } else { last }];
 
-        let subject = Subject::new(Check::FloatingAddress).on(holder.member());
+        let subject = PlacedCheck::new(Check::FloatingAddress).on(holder.member());
         run.journal.check(subject, forward.check(holder, sender)).await;
     }
 

@@ -15,7 +15,7 @@ use tokio::sync::Mutex;
 use super::guest::Guest;
 use super::journal::Journal;
 use super::plan::{Origin, Plan, State};
-use super::report::{Check, Status, Subject};
+use super::report::{Check, PlacedCheck, Status};
 use super::{cleanup, project, wait};
 use crate::client::Client;
 use crate::commands::image::copy;
@@ -50,7 +50,7 @@ impl Run<'_> {
         for (index, pool) in self.plan.pools.iter().enumerate() {
             storage::volumes(self, pool).await;
             if !pool.capabilities().holds_instances {
-                let subject = Subject::new(Check::Launch).in_pool(&pool.name);
+                let subject = PlacedCheck::new(Check::Launch).in_pool(&pool.name);
                 self.journal.note(
                     subject,
                     Status::NotApplicable,
@@ -89,7 +89,7 @@ impl Run<'_> {
                 // This frees the memory for the next pool.
                 let deletion = cleanup::instances(self.client, self.client.project());
                 self.journal
-                    .check(Subject::new(Check::Cleanup).in_pool(&pool.name), deletion)
+                    .check(PlacedCheck::new(Check::Cleanup).in_pool(&pool.name), deletion)
                     .await;
             }
         }
@@ -115,7 +115,7 @@ impl Run<'_> {
     }
 
     /// Records a check that cannot run because another one has not passed.
-    fn skip(&self, subject: Subject, needed: Check) {
+    fn skip(&self, subject: PlacedCheck, needed: Check) {
         let detail = format!("Needs the check \"{}\"", <&str>::from(needed));
 
         self.journal.note(subject, Status::Skipped, &detail);
@@ -142,7 +142,7 @@ impl Run<'_> {
             let results = wait::all(others?.into_iter().map(&remove)).await;
             results.into_iter().collect::<anyhow::Result<()>>()
         };
-        self.journal.check(Subject::new(Check::Leftovers), removals).await;
+        self.journal.check(PlacedCheck::new(Check::Leftovers), removals).await;
     }
 
     fn members(&self) {
@@ -153,7 +153,7 @@ impl Run<'_> {
                 State::Evacuated => (Status::Skipped, "The member is evacuated"),
                 State::Offline => (Status::Failed, host.problem.as_str()),
             };
-            self.journal.note(Subject::new(Check::Member).on(&host.name), status, detail);
+            self.journal.note(PlacedCheck::new(Check::Member).on(&host.name), status, detail);
         }
     }
 
@@ -165,7 +165,7 @@ impl Run<'_> {
 
         let download =
             copy::pull(self.ctx, image, Some(*kind), self.client, remote, ImagePut::default());
-        self.journal.check(Subject::new(Check::Image), download).await.is_some()
+        self.journal.check(PlacedCheck::new(Check::Image), download).await.is_some()
     }
 
     /// Returns the source of a new instance. With an alias, each member gets the image of its architecture.
@@ -182,6 +182,6 @@ impl Run<'_> {
     }
 }
 
-fn subject(check: Check, guest: &Guest<'_>) -> Subject {
-    Subject::new(check).in_pool(&guest.pool.name).on(guest.member())
+fn subject(check: Check, guest: &Guest<'_>) -> PlacedCheck {
+    PlacedCheck::new(check).in_pool(&guest.pool.name).on(guest.member())
 }

@@ -10,7 +10,7 @@ use super::probes::{self, Endpoint, Family, SMALL_PACKET};
 use super::{NO_PEERS, NO_USABLE_PEER, Run, floating};
 use crate::commands::cluster::selftest::guest::Guest;
 use crate::commands::cluster::selftest::journal::Skipped;
-use crate::commands::cluster::selftest::report::{Check, Status, Subject};
+use crate::commands::cluster::selftest::report::{Check, PlacedCheck, Status};
 use crate::commands::cluster::selftest::wait;
 
 /// The time in which a new name has to reach the DNS servers of all members.
@@ -30,7 +30,7 @@ pub(super) async fn all(run: &Run<'_>, guests: &[Guest<'_>]) {
 }
 
 async fn address<'g>(run: &Run<'_>, guest: &'g Guest<'g>) -> Option<Endpoint<'g>> {
-    let subject = |check| Subject::new(check).on(guest.member());
+    let subject = |check| PlacedCheck::new(check).on(guest.member());
     let is_ipv6_only =
         run.plan.network().is_some_and(|one| network::subnet(&one.config, "ipv4") == Some("none"));
     let family = if is_ipv6_only { Family::Ipv6 } else { Family::Ipv4 };
@@ -55,7 +55,7 @@ async fn address<'g>(run: &Run<'_>, guest: &'g Guest<'g>) -> Option<Endpoint<'g>
 
 /// Resolves the name of the instance on the next member.
 async fn name(run: &Run<'_>, from: &Endpoint<'_>, next: &Endpoint<'_>) {
-    let subject = Subject::new(Check::Dns).on(from.member());
+    let subject = PlacedCheck::new(Check::Dns).on(from.member());
     let Some(network) = run.plan.network().filter(|network| has_names(network)) else {
         return run.journal.note(subject, Status::NotApplicable, "The network has no managed DNS");
     };
@@ -74,7 +74,7 @@ async fn name(run: &Run<'_>, from: &Endpoint<'_>, next: &Endpoint<'_>) {
 
 /// Sends small packets and then those of full size to the instances of all other members.
 async fn packets(run: &Run<'_>, from: &Endpoint<'_>, all: &[Endpoint<'_>]) {
-    let subject = |check| Subject::new(check).on(from.member());
+    let subject = |check| PlacedCheck::new(check).on(from.member());
 
     let obstacle = match run.plan.network() {
         _ if !run.plan.has_peers() => Some(NO_PEERS),

@@ -10,7 +10,7 @@ use shared_api::volumes::{CUSTOM, FILESYSTEM, VolumeSnapshotsPost, VolumesPost};
 use super::Run;
 use crate::commands::cluster::selftest::guest::Guest;
 use crate::commands::cluster::selftest::plan::Storage;
-use crate::commands::cluster::selftest::report::{Check, Subject};
+use crate::commands::cluster::selftest::report::{Check, PlacedCheck};
 use crate::commands::cluster::selftest::{map, wait};
 
 const SNAPSHOT: &str = "selftest";
@@ -18,7 +18,7 @@ const SNAPSHOT: &str = "selftest";
 /// Creates and deletes a custom volume with a snapshot on each member.
 pub(super) async fn volumes(run: &Run<'_>, pool: &Storage) {
     let checks = run.plan.online().enumerate().map(|(number, host)| {
-        let subject = Subject::new(Check::Volume).in_pool(&pool.name).on(&host.name);
+        let subject = PlacedCheck::new(Check::Volume).in_pool(&pool.name).on(&host.name);
         run.journal.check(subject, volume(run, &pool.name, &host.name, number))
     });
 

@@ -2,14 +2,14 @@
 
 use shared_api::networks::{NetworkAcl, NetworkAclRule};
 
-use crate::commands::configured::Subject;
+use crate::commands::configured::NamedObject;
 use crate::context::Context;
 
 /// Add rules to an ACL
 #[derive(clap::Args)]
 pub(crate) struct Arguments {
     #[command(flatten)]
-    subject: Subject<NetworkAcl>,
+    subject: NamedObject<NetworkAcl>,
     /// `ingress` for packets to instances, or `egress` for packets from them
     #[arg(value_name = "direction")]
     direction: String,

@@ -2,14 +2,14 @@
 
 use shared_api::networks::{NetworkForward, NetworkForwardPort};
 
-use crate::commands::configured::Subject;
+use crate::commands::configured::NamedObject;
 use crate::context::Context;
 
 /// Add ports to a forward
 #[derive(clap::Args)]
 pub(crate) struct Arguments {
     #[command(flatten)]
-    subject: Subject<NetworkForward>,
+    subject: NamedObject<NetworkForward>,
     /// `tcp` or `udp`
     #[arg(value_name = "protocol")]
     protocol: String,

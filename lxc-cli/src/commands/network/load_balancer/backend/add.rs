@@ -2,14 +2,14 @@
 
 use shared_api::load_balancers::{NetworkLoadBalancer, NetworkLoadBalancerBackend};
 
-use crate::commands::configured::Subject;
+use crate::commands::configured::NamedObject;
 use crate::context::Context;
 
 /// Add backends to a load balancer
 #[derive(clap::Args)]
 pub(crate) struct Arguments {
     #[command(flatten)]
-    subject: Subject<NetworkLoadBalancer>,
+    subject: NamedObject<NetworkLoadBalancer>,
     /// Name of the new backend
     #[arg(value_name = "backend-name")]
     backend: String,

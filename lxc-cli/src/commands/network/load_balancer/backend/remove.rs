@@ -3,14 +3,14 @@
 use anyhow::ensure;
 use shared_api::load_balancers::NetworkLoadBalancer;
 
-use crate::commands::configured::Subject;
+use crate::commands::configured::NamedObject;
 use crate::context::Context;
 
 /// Remove backends from a load balancer
 #[derive(clap::Args)]
 pub(crate) struct Arguments {
     #[command(flatten)]
-    subject: Subject<NetworkLoadBalancer>,
+    subject: NamedObject<NetworkLoadBalancer>,
     /// Name of the backend
     #[arg(value_name = "backend-name")]
     backend: String,

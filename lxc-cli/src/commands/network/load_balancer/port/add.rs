@@ -2,14 +2,14 @@
 
 use shared_api::load_balancers::{NetworkLoadBalancer, NetworkLoadBalancerPort};
 
-use crate::commands::configured::Subject;
+use crate::commands::configured::NamedObject;
 use crate::context::Context;
 
 /// Add ports to a load balancer
 #[derive(clap::Args)]
 pub(crate) struct Arguments {
     #[command(flatten)]
-    subject: Subject<NetworkLoadBalancer>,
+    subject: NamedObject<NetworkLoadBalancer>,
     /// `tcp` or `udp`
     #[arg(value_name = "protocol")]
     protocol: String,

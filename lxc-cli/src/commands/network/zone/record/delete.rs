@@ -2,7 +2,7 @@
 
 use shared_api::zones::NetworkZoneRecord;
 
-use crate::commands::configured::Subject;
+use crate::commands::configured::NamedObject;
 use crate::context::Context;
 
 /// Delete network zone records
@@ -10,7 +10,7 @@ use crate::context::Context;
 #[command(visible_alias = "rm")]
 pub(crate) struct Arguments {
     #[command(flatten)]
-    subject: Subject<NetworkZoneRecord>,
+    subject: NamedObject<NetworkZoneRecord>,
 }
 
 pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<()> {

@@ -36,7 +36,7 @@ pub struct Archive {
 }
 
 /// The files of a complete upload. They are deleted with this value, so it must outlive their disks.
-pub struct Contents {
+pub struct UploadedFiles {
     staging: Staging,
     /// The format of the archive, or `None` for a single disk.
     format: Option<ArchiveFormat>,
@@ -84,17 +84,17 @@ impl Archive {
     }
 
     /// Stores the rest of the archive.
-    pub async fn store(self) -> Result<Contents, Error> {
+    pub async fn store(self) -> Result<UploadedFiles, Error> {
         let Self { reader, mut staging, .. } = self;
         let format = match reader {
             Reader::Ova(reader) => reader.store(&mut staging).await.map(|()| ArchiveFormat::Ova),
             Reader::Vma(reader) => reader.store(&mut staging).await.map(|()| ArchiveFormat::Vma),
         };
-        Ok(Contents { staging, format: Some(format?) })
+        Ok(UploadedFiles { staging, format: Some(format?) })
     }
 }
 
-impl Contents {
+impl UploadedFiles {
     /// Stores a single disk, which may be compressed.
     pub async fn store_disk(data: Data, mut staging: Staging) -> Result<Self, Error> {
         match Input::open(data).await?.store(&mut staging, SINGLE).await? {

@@ -39,14 +39,14 @@ fn staging() -> Staging {
     Staging::new(tempfile::tempdir().unwrap(), Allowance::new("file").within(bound))
 }
 
-async fn unpack(format: ArchiveFormat, file: Vec<u8>) -> Result<Contents, Error> {
+async fn unpack(format: ArchiveFormat, file: Vec<u8>) -> Result<UploadedFiles, Error> {
     let archive = Box::pin(Archive::open(format, Box::new(Cursor::new(file)), staging())).await?;
     let contents = Box::pin(archive.store()).await?;
     contents.verify().await.map(|()| contents)
 }
 
 #[track_caller]
-fn assert_rejected(result: Result<Contents, Error>, cause: &str) {
+fn assert_rejected(result: Result<UploadedFiles, Error>, cause: &str) {
     let error = result.err().expect(cause).to_string();
     assert!(error.contains(cause), "{cause}: {error}");
 }
@@ -93,7 +93,8 @@ async fn compressed_disks_become_sparse_files_within_the_allowance() {
     let disk = [vec![0; 3 << 20], b"data".to_vec(), vec![0; 1 << 20]].concat();
     for compressor in ["cat", "gzip", "bzip2", "xz -0", "zstd", "lz4"] {
         let file = output(&format!("{compressor} <input"), &disk).await;
-        let stored = Contents::store_disk(Box::new(Cursor::new(file)), staging()).await.unwrap();
+        let stored =
+            UploadedFiles::store_disk(Box::new(Cursor::new(file)), staging()).await.unwrap();
 
         let path = stored.staging.path(SINGLE).unwrap();
         assert!(fs::read(path).unwrap() == disk, "{compressor}");
@@ -101,18 +102,18 @@ async fn compressed_disks_become_sparse_files_within_the_allowance() {
     }
 
     let bomb = Cursor::new(output("head -c 9M /dev/zero | zstd", b"").await);
-    assert_rejected(Contents::store_disk(Box::new(bomb), staging()).await, "exceeds 8 MiB");
+    assert_rejected(UploadedFiles::store_disk(Box::new(bomb), staging()).await, "exceeds 8 MiB");
 }
 
 #[tokio::test]
 async fn cut_disks_are_rejected_even_between_compressed_frames() {
     let frame = output("head -c 9000 /dev/urandom | zstd", b"").await;
     let cut = Cursor::new(frame[..5000].to_vec());
-    assert_rejected(Contents::store_disk(Box::new(cut), staging()).await, "zstd");
+    assert_rejected(UploadedFiles::store_disk(Box::new(cut), staging()).await, "zstd");
 
     let lost = futures::stream::iter([Err::<&[u8], _>(io::Error::other("the client was killed"))]);
     let data = AsyncReadExt::chain(Cursor::new(frame), StreamReader::new(lost));
-    assert_rejected(Contents::store_disk(Box::new(data), staging()).await, "did not arrive");
+    assert_rejected(UploadedFiles::store_disk(Box::new(data), staging()).await, "did not arrive");
 }
 
 #[tokio::test]

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use base::id::TemporaryId;
 
-use super::{Claim, Origin, Shadow, Volume, flush_and_rename, unfinished};
+use super::{Claim, LiveCopy, Origin, Volume, flush_and_rename, unfinished};
 use crate::storage::driver::{self, Kind};
 use crate::storage::{Error, Pool};
 
@@ -36,16 +36,16 @@ impl Draft {
         Self::of(pool, claim, snapshot, origin.path(pool).as_deref(), id).await
     }
 
-    /// Like [`Self::new`], for a snapshot with the files of a complete shadow.
-    pub fn of_shadow(
+    /// Like [`Self::new`], for a snapshot with the files of a complete live copy.
+    pub fn of_live_copy(
         pool: &Pool,
         claim: &Claim,
         snapshot: &str,
-        shadow: Shadow,
+        live_copy: LiveCopy,
     ) -> Result<Self, Error> {
         let driver = driver::of(pool)?;
         let path = claim.prepare(pool, Some(snapshot))?;
-        Ok(Self { driver, unfinished: Some(shadow.keep()), path, is_snapshot: true })
+        Ok(Self { driver, unfinished: Some(live_copy.keep()), path, is_snapshot: true })
     }
 
     /// Returns the directory of the files, which can be changed until the draft is completed.

@@ -2,7 +2,7 @@
 
 use std::io::{self, Write};
 
-use base::limits::SHADOW_RESERVE_BYTES;
+use base::limits::LIVE_COPY_RESERVE_BYTES;
 
 use super::{Origin, copies_consistently, dir, unfinished_folder};
 use crate::storage::{Error, Pool, blocking, resources};
@@ -18,7 +18,7 @@ pub async fn require_room(pool: &Pool, origins: &[Origin<'_>]) -> Result<(), Err
     }
 
     let space = resources(pool).await?;
-    let reserve = SHADOW_RESERVE_BYTES.min(space.space_total / RESERVE_DIVISOR);
+    let reserve = LIVE_COPY_RESERVE_BYTES.min(space.space_total / RESERVE_DIVISOR);
     let available = space.space_available.saturating_sub(reserve);
     // The files are only counted if they could be too many.
     if space.space_used <= available || shares_blocks(pool).await {

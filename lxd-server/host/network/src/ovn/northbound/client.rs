@@ -12,7 +12,7 @@ use host_system::programs::{Failed, Program, Status};
 
 /// The time after which a running call is suspected of hanging, and the time that the database then has for a trivial
 /// query. Together they limit the wait for an unreachable database, but not the transfer of a large one.
-const PATIENCE: Duration = Duration::from_millis(800);
+const TIME_BEFORE_PROBE: Duration = Duration::from_millis(800);
 const PROBE_TIME: Duration = Duration::from_secs(3);
 
 /// The largest output, enough for about 100,000 ports.
@@ -114,7 +114,7 @@ impl<'a> Client<'a> {
     /// Returns when the database does not answer a trivial query.
     async fn watch(&self, addresses: &str) -> Error {
         loop {
-            tokio::time::sleep(PATIENCE).await;
+            tokio::time::sleep(TIME_BEFORE_PROBE).await;
             if let Err(error) = self.probe_at(addresses).await {
                 return error;
             }

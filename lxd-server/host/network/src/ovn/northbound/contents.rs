@@ -11,11 +11,11 @@ use super::value::Value;
 
 /// A snapshot of the northbound database, including the rows of other programs and clusters.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Contents {
+pub struct Tables {
     pub(super) rows: BTreeMap<Id, Columns>,
 }
 
-impl Contents {
+impl Tables {
     /// Returns the commands whose output [`parse`](Self::parse) reads.
     pub(super) fn query() -> Vec<String> {
         let list = |table: Table| {

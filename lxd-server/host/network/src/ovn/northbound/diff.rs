@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use uuid::Uuid;
 
-use super::contents::Contents;
+use super::contents::Tables;
 use super::row::{Columns, Id, List, Row};
 use super::table::{LABELS, Table};
 use super::value::Value;
@@ -27,7 +27,7 @@ pub(super) enum Change {
 pub(super) type Step = Vec<Change>;
 
 /// Returns the steps to the `wanted` rows. Other rows are deleted if they have the `mark` or the name of a wanted row.
-pub(super) fn steps(present: &Contents, wanted: &[Row], mark: &Value) -> Vec<Step> {
+pub(super) fn steps(present: &Tables, wanted: &[Row], mark: &Value) -> Vec<Step> {
     let wanted: BTreeMap<Id, &Row> = wanted.iter().map(|row| (row.id, row)).collect();
     let mut diff = Diff::new(present, &wanted, mark);
     let mut rows = Vec::from_iter(wanted.into_values());
@@ -55,7 +55,7 @@ pub(super) fn create(id: Id, assignments: Vec<String>) -> Vec<String> {
 }
 
 struct Diff<'a> {
-    present: &'a Contents,
+    present: &'a Tables,
     mark: &'a Value,
     /// The present rows that replace wanted ones with the same names, by the ids of the latter.
     adopted: BTreeMap<Id, Id>,
@@ -68,7 +68,7 @@ struct Diff<'a> {
 }
 
 impl<'a> Diff<'a> {
-    fn new(present: &'a Contents, wanted: &BTreeMap<Id, &Row>, mark: &'a Value) -> Self {
+    fn new(present: &'a Tables, wanted: &BTreeMap<Id, &Row>, mark: &'a Value) -> Self {
         let named = wanted.values().filter_map(|row| Some((name(row.id, &row.columns)?, row.id)));
         let named = BTreeMap::from_iter(named);
         let mut adopted = BTreeMap::new();
@@ -152,7 +152,7 @@ impl<'a> Diff<'a> {
 }
 
 /// Returns the lists of the cluster's `own` rows by member, and the foreign lists into which such a row was moved.
-fn lists(present: &Contents, own: &BTreeSet<Uuid>) -> BTreeMap<Uuid, BTreeSet<List>> {
+fn lists(present: &Tables, own: &BTreeSet<Uuid>) -> BTreeMap<Uuid, BTreeSet<List>> {
     let mut lists = BTreeMap::<Uuid, BTreeSet<List>>::new();
     for (&parent, columns) in &present.rows {
         for &column in parent.table.member_columns() {

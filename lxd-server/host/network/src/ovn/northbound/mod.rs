@@ -16,7 +16,7 @@ mod tls;
 mod transaction;
 mod value;
 
-pub use contents::Contents;
+pub use contents::Tables;
 pub use layout::{acl_log_prefix, port_name, router_hwaddr};
 pub use servers::servers;
 pub use tls::Tls;
@@ -39,9 +39,9 @@ pub struct Northbound {
 
 impl Northbound {
     /// Reads a consistent snapshot. Fails within four seconds if the database does not answer.
-    pub async fn read(&self) -> Result<Contents, Error> {
-        let output = self.client()?.query(&Contents::query()).await?;
-        Contents::parse(&output).ok_or(Error::Output(Database::North.program()))
+    pub async fn read(&self) -> Result<Tables, Error> {
+        let output = self.client()?.query(&Tables::query()).await?;
+        Tables::parse(&output).ok_or(Error::Output(Database::North.program()))
     }
 
     /// Returns an error unless the database answers, and the cluster of a topology may change its rows.
@@ -59,7 +59,7 @@ impl Northbound {
     /// Fails with [`Error::Conflict`] if another writer was faster. Callers read `present` before they determine `wanted`,
     /// so that an outdated topology cannot replace a newer one. Fails with [`Error::OtherOwner`] instead of changing the
     /// rows of another copy of the cluster.
-    pub async fn write(&self, present: &Contents, wanted: &Topology) -> Result<bool, Error> {
+    pub async fn write(&self, present: &Tables, wanted: &Topology) -> Result<bool, Error> {
         match transaction::check_owner(present, wanted) {
             Err(_) if wanted.networks.is_empty() => return Ok(false),
             checked => checked?,

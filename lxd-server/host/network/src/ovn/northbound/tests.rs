@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::contents::Contents;
+use super::contents::Tables;
 use super::diff::{Change, steps};
 use super::row::{Id, List, Row};
 use super::table::{LABELS, Table};
@@ -40,8 +40,8 @@ fn parents() -> Vec<Row> {
 }
 
 /// Returns a database that has these rows.
-fn stored(rows: &[Row]) -> Contents {
-    let mut contents = Contents::default();
+fn stored(rows: &[Row]) -> Tables {
+    let mut contents = Tables::default();
     for row in rows {
         contents.rows.entry(row.id).or_insert(row.columns.clone()).insert(LABELS, mark());
     }
@@ -100,7 +100,7 @@ fn large_differences_fit_the_limits_of_arguments() {
     let ports = (0..5000).map(|number| port(&format!("port-{number}")));
     let set = Row::named(Table::AddressSet, "set").set("addresses", Value::texts(0..200_000));
     let rows = Vec::from_iter(parents().into_iter().chain(ports).chain([set]));
-    let transactions = plan(&Contents::default(), &rows, &owner("ours"));
+    let transactions = plan(&Tables::default(), &rows, &owner("ours"));
     let stamps = BTreeSet::from_iter(transactions.iter().map(|transaction| transaction.stamp));
     assert!(stamps.len() > 2 && stamps.len() == transactions.len());
     for transaction in transactions {

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use uuid::Uuid;
 
-use super::contents::Contents;
+use super::contents::Tables;
 use super::diff::{self, Change, Step, command};
 use super::row::{Id, List, Row};
 use super::table::{LABELS, Table};
@@ -27,7 +27,7 @@ pub(super) struct Transaction {
 }
 
 /// Returns the transactions that write the difference. The stamp is deleted with the last row of the cluster.
-pub(super) fn plan(present: &Contents, wanted: &[Row], owner: &Topology) -> Vec<Transaction> {
+pub(super) fn plan(present: &Tables, wanted: &[Row], owner: &Topology) -> Vec<Transaction> {
     let cluster = owner.cluster.as_str();
     let mut stamp = stamp(present, cluster);
     let mut batches =
@@ -53,14 +53,14 @@ pub(super) fn plan(present: &Contents, wanted: &[Row], owner: &Topology) -> Vec<
 }
 
 /// Returns the stamp of a cluster, which changes with each of its transactions.
-pub(super) fn stamp(present: &Contents, cluster: &str) -> Option<Id> {
+pub(super) fn stamp(present: &Tables, cluster: &str) -> Option<Id> {
     let name = Value::text(stamp_name(cluster));
     let mut sets = present.rows.iter().filter(|(id, _)| id.table == Table::AddressSet);
     sets.find(|(_, columns)| columns.get("name") == Some(&name)).map(|(id, _)| *id)
 }
 
 /// Returns an error if another copy of the cluster owns the rows.
-pub(super) fn check_owner(present: &Contents, owner: &Topology) -> Result<(), Error> {
+pub(super) fn check_owner(present: &Tables, owner: &Topology) -> Result<(), Error> {
     let labels = stamp(present, &owner.cluster).and_then(|id| present.rows[&id].get(LABELS));
     if labels.is_some_and(|labels| *labels != stamp_labels(owner)) {
         return Err(Error::OtherOwner { stamp: stamp_name(&owner.cluster) });

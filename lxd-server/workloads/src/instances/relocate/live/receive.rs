@@ -6,8 +6,8 @@ use crate::data::transfer::reporter;
 use crate::instances::{apply, autorestart, on_host, parents};
 use crate::replicas::lease;
 use crate::replicas::mirror::tails;
-use crate::volumes::companions::Arriving;
 use crate::volumes::iso_copies;
+use crate::volumes::moving::Arriving;
 use base::failpoint::reached;
 use host::instance::{Blueprint, Machine};
 use host::storage::volumes::replica::Replay;
@@ -35,7 +35,7 @@ pub(in crate::instances::relocate) struct Arrival<'a> {
     pub blueprint: &'a Blueprint,
     /// The instance as it is after the move.
     pub arrived: &'a Expanded,
-    pub companions: &'a [Arriving],
+    pub attached: &'a [Arriving],
     pub progress: &'a Progress,
 }
 
@@ -81,8 +81,8 @@ impl Arrival<'_> {
         let devices = Vec::from_iter(self.arrived.devices.keys().cloned());
         let mut found = parents::resolve(ctx, self.arrived.clone(), &devices).await?;
         iso_copies::attach(ctx, &mut found).await?;
-        for companion in self.companions {
-            companion.attach(ctx, &mut found.devices);
+        for volume in self.attached {
+            volume.attach(ctx, &mut found.devices);
         }
 
         let on_host = on_host(ctx, &found)?;

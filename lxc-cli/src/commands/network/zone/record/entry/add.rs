@@ -2,14 +2,14 @@
 
 use shared_api::zones::{NetworkZoneRecord, NetworkZoneRecordEntry};
 
-use crate::commands::configured::Subject;
+use crate::commands::configured::NamedObject;
 use crate::context::Context;
 
 /// Add a network zone record entry
 #[derive(clap::Args)]
 pub(crate) struct Arguments {
     #[command(flatten)]
-    subject: Subject<NetworkZoneRecord>,
+    subject: NamedObject<NetworkZoneRecord>,
     /// Type of the entry, such as `A` or `TXT`
     #[arg(value_name = "type")]
     kind: String,

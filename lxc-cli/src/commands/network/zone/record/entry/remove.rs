@@ -3,14 +3,14 @@
 use anyhow::Context as _;
 use shared_api::zones::{NetworkZoneRecord, NetworkZoneRecordEntry};
 
-use crate::commands::configured::Subject;
+use crate::commands::configured::NamedObject;
 use crate::context::Context;
 
 /// Remove a network zone record entry
 #[derive(clap::Args)]
 pub(crate) struct Arguments {
     #[command(flatten)]
-    subject: Subject<NetworkZoneRecord>,
+    subject: NamedObject<NetworkZoneRecord>,
     /// Type of the entry
     #[arg(value_name = "type")]
     kind: String,

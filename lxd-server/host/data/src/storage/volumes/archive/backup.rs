@@ -20,7 +20,7 @@ const ID_RANGES_MAX: usize = 680;
 
 /// A part of a backup to restore.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Part {
+pub struct BackupPart {
     /// The name of a snapshot, or `None` for the volume.
     pub snapshot: Option<String>,
     /// The owners of the files of a custom volume. Its files are stored with the ids of the container.
@@ -70,7 +70,7 @@ pub async fn restore_backup(
     pool: &Pool,
     claim: &Claim,
     file: impl Into<Source>,
-    parts: &[Part],
+    parts: &[BackupPart],
     quota: Quota,
     id: TemporaryId,
 ) -> Result<Option<Rest>, Error> {
@@ -111,7 +111,7 @@ pub async fn restore_backup(
 async fn extract(
     backup: &mut Parts,
     layout: Layout,
-    part: &Part,
+    part: &BackupPart,
     new: &Path,
     quota: Quota,
     rooms: &mut [Room],

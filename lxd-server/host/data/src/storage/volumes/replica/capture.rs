@@ -9,7 +9,7 @@ use std::path::PathBuf;
 use base::id::PointId;
 use tokio::io::AsyncWrite;
 
-use super::{Format, Part, Store, exists, native, zfs};
+use super::{Format, SectionHeader, Store, exists, native, zfs};
 use crate::storage::managed::contents;
 use crate::storage::volumes::changes::efforts::Efforts;
 use crate::storage::volumes::changes::manifest::Manifest;
@@ -37,7 +37,7 @@ pub enum Source {
 /// [`Self::skip_quiet`] shortens the pause during `fix`, and adds the step [`Self::confirm`].
 pub struct Capture {
     /// The description of the next section.
-    pub part: Part,
+    pub part: SectionHeader,
     store: Store,
     /// The directory of the source.
     path: PathBuf,
@@ -147,7 +147,7 @@ impl Store {
         };
 
         Ok(Capture {
-            part: Part { point, base, format, number: 0, replaces_base: !is_snapshot },
+            part: SectionHeader { point, base, format, number: 0, replaces_base: !is_snapshot },
             store: self.clone(),
             manifest: manifest.unwrap_or_default(),
             path,
@@ -202,7 +202,7 @@ impl Capture {
     }
 
     /// Announces a section with the files of the volume in use, if that is likely to shorten the pause.
-    pub fn next_live(&mut self) -> Option<Part> {
+    pub fn next_live(&mut self) -> Option<SectionHeader> {
         let is_possible = matches!(self.state, State::Open) && self.is_live();
         (is_possible && self.efforts.suggest_another()).then_some(self.part)
     }
@@ -262,7 +262,7 @@ impl Capture {
     }
 
     /// Captures the present state of the source, and announces the last section. The source may change again afterwards.
-    pub async fn fix(&mut self) -> Result<Part, Error> {
+    pub async fn fix(&mut self) -> Result<SectionHeader, Error> {
         let State::Open = mem::replace(&mut self.state, State::Failed) else {
             return Err(Error::Interrupted);
         };

@@ -50,7 +50,7 @@ pub enum Format {
 
 /// The description of a section, which is one stream with changes of a point.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Part {
+pub struct SectionHeader {
     pub point: PointId,
     /// The point to which the first section applies, or `None` for an empty volume.
     pub base: Option<PointId>,

@@ -8,7 +8,7 @@ use std::path::Path;
 
 use tokio::io::{AsyncRead, AsyncWrite};
 
-use super::{Part, Store, point_of};
+use super::{SectionHeader, Store, point_of};
 use crate::storage::Error;
 use crate::storage::volumes::changes::btrfs;
 use crate::storage::volumes::frames::{Reader, Writer};
@@ -58,7 +58,7 @@ pub(super) async fn send(
 /// Creates the subvolume of a point.
 pub(super) async fn receive(
     store: &Store,
-    part: Part,
+    part: SectionHeader,
     from: impl AsyncRead + Unpin,
 ) -> Result<(), Error> {
     if part.base.is_some_and(|base| !is_base(&store.tree(base))) {

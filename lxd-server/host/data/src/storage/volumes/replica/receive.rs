@@ -3,7 +3,7 @@
 use base::id::{PointId, TemporaryId};
 use tokio::io::AsyncRead;
 
-use super::{Format, Part, Store, exists, journal, native, zfs};
+use super::{Format, SectionHeader, Store, exists, journal, native, zfs};
 use crate::storage::driver::{self, Kind};
 use crate::storage::volumes::changes::apply;
 use crate::storage::volumes::changes::incomplete::Incomplete;
@@ -29,7 +29,7 @@ impl Store {
     /// [`Error::NoBase`] if the base is missing or does not fit. The base itself never changes.
     pub async fn receive(
         &self,
-        part: Part,
+        part: SectionHeader,
         from: impl AsyncRead + Send + Unpin + 'static,
     ) -> Result<(), Error> {
         let received = Box::pin(self.receive_section(part, from)).await;
@@ -111,7 +111,11 @@ impl Store {
         rename(&path, &self.tree(point)).await
     }
 
-    async fn receive_section(&self, part: Part, from: impl AsyncRead + Unpin) -> Result<(), Error> {
+    async fn receive_section(
+        &self,
+        part: SectionHeader,
+        from: impl AsyncRead + Unpin,
+    ) -> Result<(), Error> {
         if part.number == 0 {
             self.create_folder()?;
             self.prune(part.base.as_slice(), &[part.point]).await?;
@@ -151,7 +155,7 @@ impl Store {
     }
 
     /// Creates the volume to which the sections of a point are applied.
-    async fn create_tree(&self, part: Part) -> Result<(), Error> {
+    async fn create_tree(&self, part: SectionHeader) -> Result<(), Error> {
         let driver = driver::of(&self.pool)?;
         let path = self.tree(part.point);
         let Some(base) = part.base else { return driver.create_volume(&path).await };

@@ -38,7 +38,7 @@ struct Pair {
     holder: Store,
 }
 
-type Sections = Vec<(Part, Vec<u8>)>;
+type Sections = Vec<(SectionHeader, Vec<u8>)>;
 
 /// Edits a tree at random.
 struct Editor {
@@ -307,8 +307,8 @@ async fn disturbed_passes(seed: u64) {
                 .unwrap(),
             };
             assert!(!String::from_utf8_lossy(&to.1).contains("of the host"));
-            let part =
-                Part { point: point(number), base, format, number: section, replaces_base: true };
+            let point = point(number);
+            let part = SectionHeader { point, base, format, number: section, replaces_base: true };
             sections.push((part, to.1));
         }
         pair.deliver(&sections).await.unwrap();

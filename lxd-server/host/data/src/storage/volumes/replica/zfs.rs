@@ -9,7 +9,7 @@ use std::path::Path;
 use base::id::PointId;
 use tokio::io::{AsyncRead, AsyncWrite};
 
-use super::{Part, Store};
+use super::{SectionHeader, Store};
 use crate::storage::managed;
 use crate::storage::volumes::changes::manifest::Manifest;
 use crate::storage::volumes::flush;
@@ -51,7 +51,7 @@ pub(super) async fn capture(store: &Store, from: &Path, point: PointId) -> Resul
 /// Sends a point as the changes since its base.
 pub(super) async fn send(
     store: &Store,
-    part: Part,
+    part: SectionHeader,
     to: impl AsyncWrite + Unpin,
 ) -> Result<(), Error> {
     let base = part.base.map(|base| id(&store.tree(base))).transpose()?;
@@ -69,7 +69,7 @@ pub(super) async fn send(
 /// Creates the volume of a point.
 pub(super) async fn receive(
     store: &Store,
-    part: Part,
+    part: SectionHeader,
     from: impl AsyncRead + Unpin,
 ) -> Result<(), Error> {
     let base = part.base.map(|base| id(&store.tree(base))).transpose()?;

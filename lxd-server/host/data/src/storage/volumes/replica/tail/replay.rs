@@ -5,7 +5,7 @@ use std::io::{self, BufReader, ErrorKind, Read, Seek, SeekFrom};
 use std::os::unix::fs::FileExt;
 
 use base::id::{PointId, Segment};
-use machines::writes::{BATCH_BYTES_MAX, Contents, Write};
+use machines::writes::{BATCH_BYTES_MAX, RangeData, Write};
 use memchr::memmem;
 use rustix::io::Errno;
 
@@ -162,8 +162,8 @@ fn apply(batch: &[u8], disk: &File) -> io::Result<()> {
         }
 
         match write.contents {
-            Contents::Data(data) => disk.write_all_at(data, write.offset)?,
-            Contents::Zeros(bytes) => holes::clear(disk, write.offset, bytes.into())?,
+            RangeData::Data(data) => disk.write_all_at(data, write.offset)?,
+            RangeData::Zeros(bytes) => holes::clear(disk, write.offset, bytes.into())?,
         }
     }
     Ok(())

@@ -4,7 +4,7 @@ use std::fs;
 
 use base::id::{InstanceId, TemporaryId};
 use base::limits::TAIL_BYTES;
-use machines::writes::Contents;
+use machines::writes::RangeData;
 
 use super::replay::Cursor;
 use super::segments::SPARE_BYTES;
@@ -33,7 +33,7 @@ impl Holder {
     /// Returns two holders whose tails replace the first letter.
     fn without_and_with_padding() -> [Self; 2] {
         let mut plain = Self::new();
-        plain.append(0, Contents::Data(b"1"));
+        plain.append(0, RangeData::Data(b"1"));
 
         let mut padded = Self::new();
         padded.append_series();
@@ -41,13 +41,13 @@ impl Holder {
         [plain, padded]
     }
 
-    fn append(&mut self, offset: u64, contents: Contents) {
+    fn append(&mut self, offset: u64, contents: RangeData) {
         self.tails.complete(&part(offset, contents)).unwrap();
     }
 
     /// Appends enough small batches to get a padding.
     fn append_series(&mut self) {
-        (0..SERIES).for_each(|_| self.append(0, Contents::Data(b"1")));
+        (0..SERIES).for_each(|_| self.append(0, RangeData::Data(b"1")));
     }
 
     /// Closes the last segment, and extends its file to this size.
@@ -65,7 +65,7 @@ impl Holder {
 
     /// Continues in a spare whose batches replace each letter, and returns that segment.
     fn reuse(&mut self, bytes: u64) -> Segment {
-        (0..6).for_each(|offset| self.append(offset, Contents::Data(b"x")));
+        (0..6).for_each(|offset| self.append(offset, RangeData::Data(b"x")));
         self.rotate_at(bytes);
         self.prune(Some(self.tails.segment));
 
@@ -95,7 +95,7 @@ impl Holder {
     }
 }
 
-fn part(offset: u64, contents: Contents) -> Vec<u8> {
+fn part(offset: u64, contents: RangeData) -> Vec<u8> {
     let mut part = Vec::new();
     Write { disk: 0, offset, contents }.append_to(&mut part).unwrap();
     part
@@ -105,10 +105,10 @@ fn part(offset: u64, contents: Contents) -> Vec<u8> {
 fn segments_are_applied_in_order_from_the_first_kept_one() {
     let mut holder = Holder::new();
     holder.append_series();
-    holder.append(0, Contents::Data(b"111"));
+    holder.append(0, RangeData::Data(b"111"));
     holder.tails.rotate().unwrap();
-    holder.append(2, Contents::Data(b"222"));
-    holder.append(3, Contents::Zeros(1));
+    holder.append(2, RangeData::Data(b"222"));
+    holder.append(3, RangeData::Zeros(1));
     assert_eq!(holder.replayed(FIRST).unwrap(), "112\x002f");
 
     holder.prune(Some(FIRST.next()));
@@ -120,8 +120,8 @@ fn segments_are_applied_in_order_from_the_first_kept_one() {
 fn no_part_of_a_batch_counts_before_its_last() {
     let mut holder = Holder::new();
     holder.append_series();
-    holder.tails.add(&part(1, Contents::Data(b"2"))).unwrap();
-    holder.tails.add(&part(2, Contents::Data(b"3"))).unwrap();
+    holder.tails.add(&part(1, RangeData::Data(b"2"))).unwrap();
+    holder.tails.add(&part(2, RangeData::Data(b"3"))).unwrap();
     assert_eq!(holder.replayed(FIRST).unwrap(), "1bcdef");
 
     holder.tails.complete(&[]).unwrap();
@@ -131,7 +131,7 @@ fn no_part_of_a_batch_counts_before_its_last() {
 #[test]
 fn a_batch_that_no_reader_would_accept_is_an_error() {
     let mut holder = Holder::new();
-    let half = part(0, Contents::Data(&vec![1; BATCH_BYTES_MAX / 2]));
+    let half = part(0, RangeData::Data(&vec![1; BATCH_BYTES_MAX / 2]));
     holder.tails.add(&half).unwrap();
     assert!(holder.tails.complete(&half).is_err());
     assert_eq!(holder.replayed(FIRST).unwrap(), "abcdef");
@@ -140,10 +140,10 @@ fn a_batch_that_no_reader_would_accept_is_an_error() {
 #[test]
 fn only_the_last_segment_may_end_with_a_torn_batch() {
     let mut holder = Holder::new();
-    holder.append(0, Contents::Data(b"11"));
+    holder.append(0, RangeData::Data(b"11"));
     let path = holder.store.segment(FIRST);
     let confirmed = holder.end();
-    holder.append(1, Contents::Data(b"22"));
+    holder.append(1, RangeData::Data(b"22"));
     let whole = &fs::read(&path).unwrap()[..holder.end()];
 
     for length in confirmed..whole.len() {
@@ -163,7 +163,7 @@ fn only_the_last_segment_may_end_with_a_torn_batch() {
 fn a_torn_batch_may_lack_its_header() {
     for mut holder in Holder::without_and_with_padding() {
         let confirmed = holder.end();
-        holder.append(1, Contents::Data(b"22"));
+        holder.append(1, RangeData::Data(b"22"));
         let path = holder.store.segment(FIRST);
         let mut torn = fs::read(&path).unwrap();
 
@@ -177,7 +177,7 @@ fn a_torn_batch_may_lack_its_header() {
 fn damage_to_any_byte_before_the_last_batch_is_an_error() {
     for mut holder in Holder::without_and_with_padding() {
         let confirmed = holder.end();
-        holder.append(1, Contents::Data(b"22"));
+        holder.append(1, RangeData::Data(b"22"));
         let path = holder.store.segment(FIRST);
         let whole = fs::read(&path).unwrap();
 
@@ -198,11 +198,11 @@ fn small_batches_do_not_extend_the_segment() {
     holder.append_series();
     let padded = holder.length();
 
-    holder.append(1, Contents::Data(b"2"));
+    holder.append(1, RangeData::Data(b"2"));
     assert_eq!(holder.length(), padded);
     assert_eq!(holder.replayed(FIRST).unwrap(), "12cdef");
 
-    holder.append(0, Contents::Data(&vec![3; PADDING_BYTES]));
+    holder.append(0, RangeData::Data(&vec![3; PADDING_BYTES]));
     assert_eq!(holder.length(), holder.end());
     assert!(!holder.store.is_tail_damaged(FIRST).unwrap());
 }
@@ -212,7 +212,7 @@ fn the_remainders_of_large_writes_get_no_padding() {
     let mut holder = Holder::new();
     for _ in 0..SERIES {
         for kib in [1016, 8] {
-            holder.append(0, Contents::Data(&vec![1; kib << 10]));
+            holder.append(0, RangeData::Data(&vec![1; kib << 10]));
             assert_eq!(holder.length(), holder.end());
         }
     }
@@ -229,8 +229,8 @@ fn a_tail_that_grows_while_it_is_read_is_not_damaged() {
     let read = cursor.advance(|_| {
         batches += 1;
         if batches == 1 {
-            holder.append(1, Contents::Data(b"2"));
-            holder.append(2, Contents::Data(b"3"));
+            holder.append(1, RangeData::Data(b"2"));
+            holder.append(2, RangeData::Data(b"3"));
         }
         Ok(())
     });
@@ -254,7 +254,7 @@ fn a_missing_segment_between_others_is_an_error() {
 #[test]
 fn a_write_beyond_the_disk_is_an_error() {
     let mut holder = Holder::new();
-    holder.append(5, Contents::Data(b"11"));
+    holder.append(5, RangeData::Data(b"11"));
     assert!(holder.replayed(FIRST).is_err());
 }
 
@@ -265,15 +265,15 @@ fn the_former_batches_of_a_spare_are_neither_applied_nor_damage() {
     assert_eq!(holder.replayed(start).unwrap(), "abcdef");
 
     // This batch ends exactly where a former one begins.
-    holder.append(0, Contents::Data(b"1"));
+    holder.append(0, RangeData::Data(b"1"));
     assert_eq!(holder.replayed(start).unwrap(), "1bcdef");
 
-    holder.tails.add(&part(1, Contents::Data(b"2"))).unwrap();
+    holder.tails.add(&part(1, RangeData::Data(b"2"))).unwrap();
     assert_eq!(holder.replayed(start).unwrap(), "1bcdef");
 
     holder.tails.complete(&[]).unwrap();
     holder.tails.rotate().unwrap();
-    holder.append(2, Contents::Data(b"3"));
+    holder.append(2, RangeData::Data(b"3"));
     assert_eq!(holder.replayed(start).unwrap(), "123def");
 }
 
@@ -282,9 +282,9 @@ fn a_former_batch_in_place_of_a_confirmed_one_is_damage() {
     let mut holder = Holder::new();
     let start = holder.reuse(*SPARE_BYTES.start());
     let mut former = fs::read(holder.store.segment(start)).unwrap();
-    holder.append(0, Contents::Data(b"1"));
+    holder.append(0, RangeData::Data(b"1"));
     former.truncate(holder.end());
-    holder.append(1, Contents::Data(b"2"));
+    holder.append(1, RangeData::Data(b"2"));
 
     holder.tails.disks[0].file.get_ref().write_all_at(&former, 0).unwrap();
     assert!(holder.store.is_tail_damaged(start).unwrap());

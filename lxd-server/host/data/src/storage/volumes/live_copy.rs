@@ -1,6 +1,6 @@
 //! Copies of block volumes in use, for pools that cannot copy a volume at once.
 //!
-//! A *shadow* follows the changes of a disk while its guest runs. Only the last changes need a pause.
+//! A *live copy* follows the changes of a disk while its guest runs. Only the last changes need a pause.
 
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
@@ -11,7 +11,7 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use base::id::TemporaryId;
-use base::limits::SHADOW_RESERVE_BYTES;
+use base::limits::LIVE_COPY_RESERVE_BYTES;
 use tokio::runtime::Handle;
 
 use super::flagged::Flagged;
@@ -22,14 +22,14 @@ use crate::storage::{Error, Pool, blocking};
 use host_system::programs;
 
 /// A temporary volume, which is deleted in the background when it is dropped.
-pub struct Shadow {
+pub struct LiveCopy {
     path: PathBuf,
     /// The directory of the original.
     origin: PathBuf,
     scope: Scope,
 }
 
-/// The parts of the disk that a shadow has.
+/// The parts of the disk that a live copy has.
 enum Scope {
     Nothing,
     /// The pieces that have changed since a backup has read the disk.
@@ -40,8 +40,8 @@ enum Scope {
     Everything,
 }
 
-impl Shadow {
-    /// Creates an empty shadow. With a `base`, it only gets the pieces that have changed since then.
+impl LiveCopy {
+    /// Creates an empty live copy. With a `base`, it only gets the pieces that have changed since then.
     pub fn new(pool: &Pool, volume: &Volume, base: Option<Layout>) -> Result<Self, Error> {
         let path = unfinished(pool, &TemporaryId::random());
         dir::create(&path)?;
@@ -54,7 +54,7 @@ impl Shadow {
     }
 
     /// Copies the changes since the previous call, which `versions` must include. `None` stands for unknown ones.
-    /// After an error, the shadow is useless.
+    /// After an error, the live copy is useless.
     pub async fn update(
         &mut self,
         changes: Option<Vec<Range<u64>>>,
@@ -118,7 +118,7 @@ impl Shadow {
         &self.path
     }
 
-    /// Opens the disk of a complete shadow for a backup. `versions` are those of the last update.
+    /// Opens the disk of a complete live copy for a backup. `versions` are those of the last update.
     pub async fn pieces(&self, versions: Versions) -> Result<Pieces, Error> {
         match &self.scope {
             Scope::Changes { base, held } => {
@@ -138,7 +138,7 @@ impl Shadow {
     }
 }
 
-impl Drop for Shadow {
+impl Drop for LiveCopy {
     fn drop(&mut self) {
         let path = mem::take(&mut self.path);
         if let Ok(runtime) = Handle::try_current()
@@ -192,7 +192,7 @@ fn split(ranges: &[Range<u64>], length: u64) -> Vec<Range<u64>> {
 /// Returns an error if the pool is nearly full, because a full one pauses its guests.
 fn require_reserve(file: &File) -> io::Result<()> {
     let found = rustix::fs::fstatvfs(file)?;
-    if found.f_bavail.saturating_mul(found.f_frsize) < SHADOW_RESERVE_BYTES {
+    if found.f_bavail.saturating_mul(found.f_frsize) < LIVE_COPY_RESERVE_BYTES {
         return Err(io::Error::new(ErrorKind::StorageFull, "No space left in the storage pool"));
     }
     Ok(())

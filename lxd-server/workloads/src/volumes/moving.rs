@@ -7,7 +7,7 @@ use super::copy::gone;
 use super::create::{Draft, check_size};
 use super::data::{ReleaseVolume, VolumeData, pool_for, resize};
 use super::exclusive::{belongs_to, disks_of, is_exclusive};
-use super::{CUSTOM, Consumer, Subject, attached, users};
+use super::{CUSTOM, Consumer, NamedVolume, attached, users};
 use crate::data::claims::{self, User};
 use crate::data::moves::cancelled;
 use crate::data::original::{Delivery, Original};
@@ -36,7 +36,7 @@ use std::collections::BTreeMap;
 
 /// A volume that moves with an instance.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Companion {
+pub struct MovingVolume {
     pub original: VolumeId,
     copy: VolumeId,
     /// The project of the copy.
@@ -44,7 +44,7 @@ pub struct Companion {
     name: String,
 }
 
-/// The copy of a companion, on the receiver.
+/// The copy of a moving volume, on the receiver.
 pub(crate) struct Arriving {
     row: Volume,
     pub original: Original<SavedVolume>,
@@ -63,7 +63,7 @@ pub fn find(
     id: MoveId,
     present: &Expanded,
     arrived: &Expanded,
-) -> Result<Vec<Companion>> {
+) -> Result<Vec<MovingVolume>> {
     let from = &present.row;
     let to = &arrived.row;
     let group = match to.node != from.node && to.project == from.project {
@@ -71,7 +71,7 @@ pub fn find(
         false => Together::alone(from.id),
     };
 
-    let mut all = Vec::<Companion>::new();
+    let mut all = Vec::<MovingVolume>::new();
     for (number, (device, pool, name)) in (1..).zip(device::volumes(&arrived.devices)) {
         let consumer = Consumer::of(to);
         let invalid = |error| users::invalid_device(error, device);
@@ -86,12 +86,12 @@ pub fn find(
                 "Storage volume \"{name}\" cannot move with the instance, because it is shared; detach it first"
             )));
         }
-        let new = Subject { who, project: &to.project, pool, kind: CUSTOM, name };
+        let new = NamedVolume { who, project: &to.project, pool, kind: CUSTOM, name };
         let project = Draft::place(tx, new, to.node)?;
         authorize_move(who, &super::object(&volume), &project)?;
         if all.iter().all(|one| one.original != volume.id) {
             let copy = VolumeId::new(id.get() + number);
-            all.push(Companion { original: volume.id, copy, project, name: volume.name });
+            all.push(MovingVolume { original: volume.id, copy, project, name: volume.name });
         }
     }
 
@@ -99,12 +99,12 @@ pub fn find(
         let first = id.get() + i64::try_from(arrived.devices.len()).unwrap_or_default() + 1;
         for (copy, volume) in (first..).zip(super::remembered::carried(tx, from, &group)?) {
             let Volume { pool, name, .. } = &volume;
-            let new = Subject { who, project: &to.project, pool, kind: CUSTOM, name };
+            let new = NamedVolume { who, project: &to.project, pool, kind: CUSTOM, name };
             let project = Draft::place(tx, new, to.node)?;
             authorize_move(who, &super::object(&volume), &project)?;
 
             let copy = VolumeId::new(copy);
-            all.push(Companion { original: volume.id, copy, project, name: volume.name });
+            all.push(MovingVolume { original: volume.id, copy, project, name: volume.name });
         }
     }
     Ok(all)
@@ -123,7 +123,7 @@ pub fn movable(tx: &mut Tx<'_>, instance: &Expanded) -> Result<BTreeMap<String, 
     Ok(all)
 }
 
-impl Companion {
+impl MovingVolume {
     /// Returns what the job of the receiver locks. The id of the copy stays unlocked, because the instance starts with it.
     pub(crate) fn receiver_lock(&self) -> Object {
         name_lock(&volumes::Volume::custom(&self.project, &self.name))
