@@ -209,7 +209,7 @@ impl BackupContents {
     pub(super) async fn flush(&self) -> Result<()> {
         for Source { pool, volume, .. } in &self.sources {
             if !volumes::copies_consistently(pool) {
-                volumes::write_back(pool, volume).await.map_err(|error| host_error(&error))?;
+                volumes::write_back(pool, volume).await.map_err(host_error)?;
             }
         }
         Ok(())

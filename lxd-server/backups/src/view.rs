@@ -131,7 +131,7 @@ impl<'a> Capture<'a> {
             None => {
                 let id = TemporaryId::random();
                 let prepared = volumes::prepare(&source.pool, &source.volume, &[None], id).await;
-                Files::Prepared(prepared.map_err(|error| host_error(&error))?)
+                Files::Prepared(prepared.map_err(host_error)?)
             }
         };
         Ok(ViewedVolume { tree: source.tree.clone(), files, versions })
@@ -157,7 +157,7 @@ impl View {
                     Some(live_copy.pieces(versions).await)
                 }
             };
-            let disk = disk.transpose().map_err(|error| host_error(&error))?.map(Arc::new);
+            let disk = disk.transpose().map_err(host_error)?.map(Arc::new);
             trees.push(Tree { name: tree.clone(), directory, disk });
         }
         Ok(trees)
@@ -169,7 +169,7 @@ impl View {
                 Files::Prepared(prepared) => prepared.delete().await,
                 Files::LiveCopy(live_copy) => live_copy.delete().await,
             };
-            deleted.map_err(|error| host_error(&error))?;
+            deleted.map_err(host_error)?;
         }
         Ok(())
     }

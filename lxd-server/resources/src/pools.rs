@@ -101,12 +101,12 @@ impl ObjectKind for Pools {
     }
 
     async fn plan(ctx: &Context, pool: &HostObject) -> Result<Map> {
-        storage::plan(&on_host(ctx, pool)?).await.map_err(|error| host_error(&error))
+        storage::plan(&on_host(ctx, pool)?).await.map_err(host_error)
     }
 
     async fn create(ctx: &Context, pool: &HostObject) -> Result<()> {
         reached("pool: planned");
-        storage::create(&on_host(ctx, pool)?).await.map_err(|error| host_error(&error))?;
+        storage::create(&on_host(ctx, pool)?).await.map_err(host_error)?;
         // A deleted pool with this name may have failed.
         problems::of(ctx).set_disk(Self::RULES.url_of(&pool.name), None);
         reached("pool: created");
@@ -116,13 +116,13 @@ impl ObjectKind for Pools {
     async fn start(ctx: &Context, pool: &HostObject, (): &()) -> Result<()> {
         let pool = on_host(ctx, pool)?;
         match pool.capabilities().is_remote {
-            true => storage::start(&pool).await.map_err(|error| host_error(&error)),
+            true => storage::start(&pool).await.map_err(host_error),
             false => health::start(ctx, &pool).await,
         }
     }
 
     async fn delete(ctx: &Context, pool: &HostObject) -> Result<()> {
-        storage::delete(&on_host(ctx, pool)?).await.map_err(|error| host_error(&error))
+        storage::delete(&on_host(ctx, pool)?).await.map_err(host_error)
     }
 
     async fn require_empty(ctx: &Context, pool: &HostObject) -> Result<()> {
@@ -136,7 +136,7 @@ impl ObjectKind for Pools {
     /// Removes unfinished volumes.
     async fn clean(ctx: &Context, pool: &HostObject) {
         let cleaned = match on_host(ctx, pool) {
-            Ok(pool) => volumes::clean(&pool).await.map_err(|error| host_error(&error)),
+            Ok(pool) => volumes::clean(&pool).await.map_err(host_error),
             Err(error) => Err(error),
         };
         if let Err(error) = cleaned {
@@ -290,7 +290,7 @@ fn require_reachable(ctx: &Context, pool: &storage::Pool) -> Result<()> {
 /// Returns the percentages of the space and of the inodes of a pool that are in use, as df(1) shows them.
 pub async fn fullness(ctx: &Context, pool: &storage::Pool) -> Result<[u64; 2]> {
     require_reachable(ctx, pool)?;
-    let found = storage::recent_resources(pool).await.map_err(|error| host_error(&error))?;
+    let found = storage::recent_resources(pool).await.map_err(host_error)?;
     let percent = |used: u64, total: u64| used.saturating_mul(100) / total.max(1);
     // A part of the free space may be reserved.
     let space = percent(found.space_used, found.space_used + found.space_available);
@@ -308,7 +308,7 @@ pub async fn resources(ctx: &Context, name: &str) -> Result<PoolResources> {
 
 /// Returns the space of a pool.
 pub async fn usage(pool: &storage::Pool) -> Result<PoolResources> {
-    let found = storage::resources(pool).await.map_err(|error| host_error(&error))?;
+    let found = storage::resources(pool).await.map_err(host_error)?;
     Ok(PoolResources {
         space: Usage { used: found.space_used, total: found.space_total },
         inodes: Usage { used: found.inodes_used, total: found.inodes_total },
@@ -319,7 +319,7 @@ pub async fn usage(pool: &storage::Pool) -> Result<PoolResources> {
 pub async fn stop_all(ctx: &Context) {
     for object in stored::<Pools>(ctx).await {
         let stopped = match on_host(ctx, &HostObject::of(&object, ctx.node.id())) {
-            Ok(pool) => storage::stop(&pool).await.map_err(|error| host_error(&error)),
+            Ok(pool) => storage::stop(&pool).await.map_err(host_error),
             Err(error) => Err(error),
         };
         if let Err(error) = stopped {

@@ -58,7 +58,7 @@ pub(super) fn routes() -> Router {
         .or(Action::ManageBackups)
         .rejects(&[unsupported::MOVE_PROFILES])
         .at(Owner::ChosenBy(choose_owner));
-    let data = get(has_subvolumes).post(send_data);
+    let data = get(is_unsendable).post(send_data);
     let internal = Router::new(Scope::Server)
         .route(paths::INTERNAL_INSTANCES, get(states).post(change_states).needs(Action::Coordinate))
         .route(paths::INTERNAL_INSTANCE_DATA, data.needs(Action::Coordinate))
@@ -380,12 +380,9 @@ async fn change_formats() -> Sync<impl serde::Serialize> {
     Sync(transfer::CHANGE_FORMATS)
 }
 
-/// Returns whether a volume contains btrfs subvolumes, so that another member can choose the format of its data.
-async fn has_subvolumes(
-    State(ctx): State<Context>,
-    Path(id): Path<VolumeId>,
-) -> Result<Sync<bool>> {
-    transfer::has_subvolumes(&ctx, id).await.map(Sync)
+/// Returns whether `btrfs send` would lose data of a volume, so that another member can choose the format of its data.
+async fn is_unsendable(State(ctx): State<Context>, Path(id): Path<VolumeId>) -> Result<Sync<bool>> {
+    transfer::is_unsendable(&ctx, id).await.map(Sync)
 }
 
 /// Offers the data of a volume to another member.

@@ -296,7 +296,7 @@ async fn size(ctx: &Context, instance: &Expanded) -> Option<u64> {
     let measured = async {
         let pool = mounted_pool(ctx, &row.pool).await?.ok_or_else(no_pool)?;
         let counted = volumes::count_bytes(&pool, &instance_volume(&row.project, &row.name)).await;
-        counted.map_err(|error| host_error(&error))
+        counted.map_err(host_error)
     };
     let measured: Result<u64> = measured.await;
     measured.inspect_err(|error| tracing::debug!("No size: {}", error.chain())).ok()

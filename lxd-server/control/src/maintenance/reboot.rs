@@ -25,6 +25,6 @@ pub async fn reboot(ctx: &Context) -> Result<Operation> {
         let _only = own.jobs.lock([MAINTENANCE]).await;
         // The member may have been restored in the meantime.
         require_state(&own, State::Evacuated).await?;
-        power::reboot().await.map_err(|error| host_error(&error))
+        power::reboot().await.map_err(host_error)
     })
 }

@@ -130,7 +130,7 @@ pub async fn remove_files(ctx: &Context, fingerprint: &str) -> Result<()> {
     }
     for pool in pools::available_on_host(ctx).await? {
         let deleted = volumes::delete_image(&pool, fingerprint).await;
-        deleted.map_err(|error| host_error(&error))?;
+        deleted.map_err(host_error)?;
     }
     Ok(())
 }

@@ -73,11 +73,11 @@ async fn by_url(
     }
     let reach = Requester::of(who).reach(ctx, project, &request.source.url).await?;
     let client = Box::pin(Client::new(None, proxies(ctx).await?, reach)).await;
-    let client = client.map_err(|error| host_error(&error))?;
-    let offer = client.offer(&request.source.url).await.map_err(|error| host_error(&error))?;
+    let client = client.map_err(host_error)?;
+    let offer = client.offer(&request.source.url).await.map_err(host_error)?;
     let files = Files { rootfs: None, ..new_files(ctx)? };
     let file = allowance(ctx, project).await?.create(&files.metadata).await;
-    let file = file.map_err(|error| host_error(&error))?;
+    let file = file.map_err(host_error)?;
     let report = |received| report(progress, Download { file: "metadata", received, size: 0 });
     let saved = client.save(&offer.url, 0, file, &mut Sha256::default(), report).await;
     if let Err(error) = saved {

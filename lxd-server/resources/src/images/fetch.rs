@@ -190,7 +190,7 @@ async fn download(
 async fn check_offer(offered: &Image, new: &Files) -> Result<()> {
     let kind = if offered.kind.has_block_disks() {
         let found = image::inspect(new, Some(offered.fingerprint.clone())).await;
-        found.map_err(|error| host_error(&error))?.kind
+        found.map_err(host_error)?.kind
     } else {
         // Damaged archives are reported when they are unpacked.
         image::kind(new).await.unwrap_or(offered.kind)
@@ -223,7 +223,7 @@ async fn copy_through(
         }
         let response = response.error_for_status().context("copy the image from a member")?;
         let saved = download::store(response, path, |chunk| hash.update(chunk)).await;
-        saved.map_err(|error| host_error(&error))?;
+        saved.map_err(host_error)?;
     }
     if format!("{:x}", hash.finalize()) != fingerprint {
         let name = &member.name;

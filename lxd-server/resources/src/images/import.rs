@@ -73,7 +73,7 @@ pub async fn import(
 /// Returns the fingerprint and the size.
 pub(super) async fn add(ctx: &Context, project: &str, new: Upload) -> Result<(String, u64)> {
     let found = Box::pin(image::inspect(&new.files, new.hashed)).await;
-    let found = found.map_err(|error| host_error(&error))?;
+    let found = found.map_err(host_error)?;
     let image::Inspected { metadata, kind, size, fingerprint } = found;
     if !new.fingerprint.is_empty() && new.fingerprint != fingerprint {
         let text = format_args!(

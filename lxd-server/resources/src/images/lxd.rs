@@ -42,7 +42,7 @@ pub(super) async fn newest(
     let added = async {
         let files = source.export(&client, &found.fingerprint, &files, &allowance).await;
         let upload = Upload {
-            files: files.map_err(|error| host_error(&error))?,
+            files: files.map_err(host_error)?,
             filename: found.filename.clone(),
             public: false,
             properties: found.properties.clone(),
@@ -82,5 +82,5 @@ async fn client(ctx: &Context, project: &str, server: &Server) -> Result<Client>
             Client::with_tls(tls::pinned_anonymous_client(&fingerprint)?, proxies, reach).await
         }
     };
-    client.map_err(|error| host_error(&error))
+    client.map_err(host_error)
 }

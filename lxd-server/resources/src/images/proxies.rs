@@ -17,7 +17,7 @@ pub async fn proxies(ctx: &Context) -> Result<Proxies> {
 
 /// Checks the proxies among new keys of the server.
 pub fn check_proxies(keys: &Map) -> Result<()> {
-    download::check_proxies(&configured(keys)).map_err(|error| host_error(&error))
+    download::check_proxies(&configured(keys)).map_err(host_error)
 }
 
 fn configured(keys: &Map) -> Proxies {

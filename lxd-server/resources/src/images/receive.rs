@@ -59,6 +59,6 @@ async fn save<Failure>(
     path: &Path,
     allowance: &Allowance,
 ) -> Result<()> {
-    let mut file = allowance.create(path).await.map_err(|error| host_error(&error))?;
-    file.copy(data).await.map(drop).map_err(|error| host_error(&error))
+    let mut file = allowance.create(path).await.map_err(host_error)?;
+    file.copy(data).await.map(drop).map_err(host_error)
 }

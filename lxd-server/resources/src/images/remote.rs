@@ -194,7 +194,7 @@ pub(super) async fn open(
     let certificate = Some(&*server.certificate).filter(|text| !text.is_empty());
     let reach = server.requester.reach(ctx, project, &server.url).await?;
     let client = Box::pin(Client::new(certificate, proxies(ctx).await?, reach)).await;
-    let client = client.map_err(|error| host_error(&error))?;
+    let client = client.map_err(host_error)?;
     let catalog = simplestreams::catalog(&client, &server.url).await;
     Ok((client, catalog.map_err(|error| host_error(&error).prefix(LOOK_UP_FAILED))?))
 }

@@ -6,8 +6,8 @@
 use super::errors::host_error;
 use super::expand::{self, Expanded};
 use base::id::InstanceId;
+use host::storage::Pool;
 use host::storage::volumes::{self, Quota, Volume, block};
-use host::storage::{self, Pool};
 use lxd_member::context::Context;
 use lxd_member::db::Tx;
 use lxd_member::db::tables::snapshots::Snapshot;
@@ -133,7 +133,7 @@ impl RootDisk {
             return Ok(());
         }
 
-        let length = block::snapshot_size(pool, volume, snapshot).await.map_err(host)?;
+        let length = block::snapshot_size(pool, volume, snapshot).await.map_err(host_error)?;
         self.check_length(length, quota)
     }
 
@@ -151,14 +151,14 @@ impl RootDisk {
 
         if self.size.is_some() {
             let limited = volumes::set_initial_size(pool, volume, self.size).await;
-            quota.tolerate(limited).map_err(host)?;
+            quota.tolerate(limited).map_err(host_error)?;
         }
         Ok(None)
     }
 
     async fn extend(self, pool: &Pool, volume: &Volume) -> Result<u64> {
         let bytes = self.size.or(self.recorded).unwrap_or_else(|| block::default_size(pool));
-        block::extend(pool, volume, bytes).await.map_err(host)
+        block::extend(pool, volume, bytes).await.map_err(host_error)
     }
 
     /// Rejects a missing disk, and one beyond a `size` that is part of the quota.
@@ -190,7 +190,7 @@ pub async fn apply(ctx: &Context, pool: &Pool, instance: &Expanded) -> Result<()
     let disk = RootDisk::of(instance);
     let volume = instance_volume(&instance.row.project, &instance.row.name);
     if !disk.is_block {
-        return volumes::set_volume_size(pool, &volume, disk.size).await.map_err(host);
+        return volumes::set_volume_size(pool, &volume, disk.size).await.map_err(host_error);
     }
 
     // An empty disk must not take the place of a lost one.
@@ -249,8 +249,4 @@ async fn extend_and_record(ctx: &Context, pool: &Pool, instance: &Expanded) -> R
 
 fn bytes(config: &Map, key: &str) -> Option<u64> {
     device::get(config, key)?.parse().ok().map(Size::bytes)
-}
-
-fn host(error: storage::Error) -> Error {
-    host_error(&error)
 }

@@ -21,7 +21,7 @@ pub fn effective(network: &Object, node: MemberId) -> Map {
 /// Returns a network with the keys that describe this host now. Changes nothing.
 pub(super) async fn locate(network: &HostObject) -> Result<HostObject> {
     let config = driver(&network.kind)?.locate(network.config.clone()).await;
-    Ok(HostObject { config: config.map_err(|error| host_error(&error))?, ..network.clone() })
+    Ok(HostObject { config: config.map_err(host_error)?, ..network.clone() })
 }
 
 /// Like [`locate`], but also stores the keys that have changed.

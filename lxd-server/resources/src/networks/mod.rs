@@ -131,7 +131,7 @@ impl ObjectKind for Networks {
         users: &Users,
         is_requested: impl Fn(&str) -> bool + Send,
     ) -> Result<Vec<Network>> {
-        let interfaces = network::interfaces().await.map_err(|error| host_error(&error))?;
+        let interfaces = network::interfaces().await.map_err(host_error)?;
         let requested = interfaces.into_iter().filter(|interface| is_requested(&interface.name));
         let show = |Interface { name, kind }| Network {
             used_by: users.get(&name).cloned().or((kind == "loopback").then(Vec::new)),
@@ -150,7 +150,7 @@ impl ObjectKind for Networks {
             async { if is_logical { ovn::require_reachable(ctx).await } else { Ok(()) } };
         let (config, reachable) =
             tokio::join!(driver(&new.kind)?.complete(new.config.clone()), reachable);
-        let config = reachable.and(config.map_err(|error| host_error(&error)))?;
+        let config = reachable.and(config.map_err(host_error))?;
         encryption::add_default(ctx, new, config).await
     }
 
@@ -162,8 +162,7 @@ impl ObjectKind for Networks {
         };
         encryption::keep_default(ctx, name, config).await?;
         encryption::check_update(ctx, name, config).await?;
-        *config =
-            network::choose(std::mem::take(config)).await.map_err(|error| host_error(&error))?;
+        *config = network::choose(std::mem::take(config)).await.map_err(host_error)?;
         Ok(update)
     }
 
@@ -214,7 +213,7 @@ impl ObjectKind for Networks {
     async fn plan(ctx: &Context, object: &HostObject) -> Result<Map> {
         let object = member_keys::locate(object).await?;
         let network = separate(ctx, &object)?;
-        driver(&object.kind)?.check(&network).await.map_err(|error| host_error(&error))?;
+        driver(&object.kind)?.check(&network).await.map_err(host_error)?;
         Ok(object.config)
     }
 
@@ -224,7 +223,7 @@ impl ObjectKind for Networks {
 
         let created = driver(&network.kind)?.create(&ctx.networks, &planned).await;
         reached("network: created");
-        created.map_err(|error| host_error(&error))?;
+        created.map_err(host_error)?;
         ovn::connect(ctx, network, ovn::Reuse::Success).await
     }
 
@@ -232,14 +231,14 @@ impl ObjectKind for Networks {
         let driver = driver(&network.kind)?;
         let planned = on_host(ctx, network, lookups).await?;
         let started = driver.start(&ctx.networks, &planned).await;
-        if started.map_err(|error| host_error(&error))? {
+        if started.map_err(host_error)? {
             changed::add(ctx, &network.name);
             // The network may have got its first DNS server.
             ctx.tasks.wake(tasks::DNS_NAMES);
         }
         boundary::follow_network(ctx, &network.name).await?;
         ovn::connect(ctx, network, ovn::Reuse::AlsoRecentFailure).await?;
-        driver.check_connection(&planned).await.map_err(|error| host_error(&error))
+        driver.check_connection(&planned).await.map_err(host_error)
     }
 
     async fn disturbances(ctx: &Context) -> u64 {
@@ -272,7 +271,7 @@ impl ObjectKind for Networks {
         ovn::disconnect(ctx, network).await?;
         let driver = driver(&network.kind)?;
         let network = separate(ctx, network)?;
-        driver.delete(&ctx.networks, &network).await.map_err(|error| host_error(&error))
+        driver.delete(&ctx.networks, &network).await.map_err(host_error)
     }
 
     async fn check_take_over(new: &HostObject) -> Result<()> {

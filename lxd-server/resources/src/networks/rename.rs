@@ -56,7 +56,7 @@ async fn rename(ctx: &Context, name: &str, new_name: &str) -> Result<()> {
         let new = HostObject { name: new_name.to_owned(), ..old.clone() };
         // The longest valid name depends on the keys.
         (Networks::RULES.check)(new_name, &new.kind, &new.config).map_err(Error::invalid)?;
-        network::check(&separate(ctx, &new)?).await.map_err(|error| host_error(&error))?;
+        network::check(&separate(ctx, &new)?).await.map_err(host_error)?;
         job.undo(&RenameNetwork { id: network.id, old: old.clone(), new: new.clone() }).await?;
         Networks::delete(ctx, &old).await?;
         Networks::create(ctx, &new).await?;

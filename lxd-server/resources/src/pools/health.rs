@@ -65,7 +65,7 @@ pub(super) async fn start(ctx: &Context, pool: &Pool) -> Result<()> {
 
     let has_failed =
         [&opened, &probed].iter().any(|one| matches!(one, Err(storage::Error::Disk(_))));
-    let started = opened.and(probed).map_err(|error| host_error(&error));
+    let started = opened.and(probed).map_err(host_error);
     match &started {
         Ok(()) => record(ctx, pool, None),
         Err(error) if has_failed => record(ctx, pool, Some(error.chain())),

@@ -115,7 +115,7 @@ async fn require_stopped(ctx: &Context, pool: &Pool) -> Result<()> {
 }
 
 async fn replace(ctx: &Context, failed: &Pool, keys: &Map) -> Result<Pool> {
-    let planned = replacement::plan(failed, keys).await.map_err(|error| host_error(&error))?;
+    let planned = replacement::plan(failed, keys).await.map_err(host_error)?;
     store_keys(ctx, &planned.pool).await?;
     reached("pool: planned");
 

@@ -20,5 +20,5 @@ pub async fn delete_volumes(
         volumes::delete_snapshots(&pool, volume, id.temporary()).await?;
         volumes::delete_volume(&pool, volume, id.temporary()).await
     };
-    deleted.await.map_err(|error| host_error(&error))
+    deleted.await.map_err(host_error)
 }

@@ -8,13 +8,13 @@ use base::clock;
 use base::id::{InstanceId, VolumeId};
 use base::limits::{LIVE_COPY_ROUND_GOAL, PRECOPY_ROUNDS_MAX};
 use host::instance::{Changes, Cursor, Machine};
+use host::storage::Pool;
 use host::storage::volumes::pieces::{Layout, Versions};
 use host::storage::volumes::{LiveCopy, Volume, block};
-use host::storage::{self, Pool};
 use jiff::Timestamp;
 use lxd_member::context::Context;
 use lxd_member::db::new_id;
-use lxd_member::error::{Error, Result};
+use lxd_member::error::Result;
 use lxd_resources::model::errors::host_error;
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -71,7 +71,7 @@ impl Source<'_> {
 
     /// Writes the cached data of a block volume to disk, which a pause would otherwise do.
     pub(super) async fn write_back(self) -> Result<()> {
-        block::write_back(self.pool, self.volume).await.map_err(failed)
+        block::write_back(self.pool, self.volume).await.map_err(host_error)
     }
 }
 
@@ -85,7 +85,7 @@ impl<'a> Disk<'a> {
     /// Adds a live copy for a pool that cannot copy at once. With a `base`, it only has the pieces that differ from that.
     pub fn add_live_copy(&mut self, base: Option<Layout>) -> Result<()> {
         let Source { pool, volume, .. } = self.source;
-        self.live_copy = Some(LiveCopy::new(pool, volume, base).map_err(failed)?);
+        self.live_copy = Some(LiveCopy::new(pool, volume, base).map_err(host_error)?);
         Ok(())
     }
 
@@ -97,8 +97,8 @@ impl<'a> Disk<'a> {
     pub async fn finish(mut self) -> Result<Captured> {
         let changes = self.take_changes().await?;
         if let Some(live_copy) = &mut self.live_copy {
-            live_copy.update(changes, &self.history.versions).await.map_err(failed)?;
-            live_copy.complete().await.map_err(failed)?;
+            live_copy.update(changes, &self.history.versions).await.map_err(host_error)?;
+            live_copy.complete().await.map_err(host_error)?;
         }
 
         let Self { ctx, source, history, live_copy } = self;
@@ -120,8 +120,8 @@ impl<'a> Disk<'a> {
         // The next changes will be unknown as well, so the pause has to copy everything.
         let is_futile = self.history.position == Position::Unknown;
         if let Some(live_copy) = self.live_copy.as_mut().filter(|_| !is_futile) {
-            live_copy.update(changes, &self.history.versions).await.map_err(failed)?;
-            live_copy.write_back().await.map_err(failed)?;
+            live_copy.update(changes, &self.history.versions).await.map_err(host_error)?;
+            live_copy.write_back().await.map_err(host_error)?;
         }
         Ok(())
     }
@@ -134,7 +134,7 @@ impl<'a> Disk<'a> {
         match reports.pop() {
             None => {
                 let time = block::changed_at(self.source.pool, self.source.volume).await;
-                Ok(self.history.rest(time.map_err(failed)?))
+                Ok(self.history.rest(time.map_err(host_error)?))
             }
             Some(Report { writer, changes: Some(changes) }) if reports.is_empty() => {
                 Ok(self.history.record(Position::Recorded { writer, cursor }, changes))
@@ -224,8 +224,4 @@ impl History {
     fn is_continued(&self, ctx: &Context) -> bool {
         matches!(self.position, Position::Recorded { writer, .. } if ctx.runtime.is_running(writer))
     }
-}
-
-fn failed(error: storage::Error) -> Error {
-    host_error(&error)
 }

@@ -46,7 +46,7 @@ impl Download {
             restored => restored,
         };
 
-        let Differences { losses, remarks } = restored.map_err(|error| host_error(&error))?;
+        let Differences { losses, remarks } = restored.map_err(host_error)?;
         remarks.into_iter().for_each(|text| self.notes.add(text));
         self.inexact.0.lock().extend(losses);
         Ok(())

@@ -55,7 +55,7 @@ impl<'a> FileLeases<'a> {
             return Err(Error::invalid(FROZEN));
         }
 
-        let files = outstanding.wait(self.deadline).await.map_err(|error| host_error(&error))?;
+        let files = outstanding.wait(self.deadline).await.map_err(host_error)?;
         self.returned.extend(files);
         self.returned.truncate(FILE_LEASES_MAX);
         Ok(())
@@ -68,6 +68,6 @@ impl<'a> FileLeases<'a> {
 
     async fn outstanding(&self, mut ids: Vec<InstanceId>) -> Result<Outstanding> {
         ids.retain(|id| self.ctx.runtime.is_running(*id));
-        file_leases::recall(self.pools, &ids).await.map_err(|error| host_error(&error))
+        file_leases::recall(self.pools, &ids).await.map_err(host_error)
     }
 }

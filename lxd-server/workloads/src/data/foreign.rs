@@ -85,7 +85,7 @@ impl Foreign {
             Self::Upload(upload) => {
                 let source = upload.source.lock().await.take().context("read the backup again")?;
                 let restored = volumes::restore_backup(pool, claim, source, parts, quota, id);
-                let rest = Box::pin(restored).await.map_err(|error| host_error(&error))?;
+                let rest = Box::pin(restored).await.map_err(host_error)?;
                 Box::pin(upload.advance(rest)).await
             }
             Self::Download(files) => files.fetch(pool, claim, None, quota, id).await,
@@ -117,7 +117,7 @@ impl Upload {
 
         let beginning = || Source::Stream(Box::new(head.clone()));
         let proxmox = Box::pin(export::proxmox::read_config(beginning())).await;
-        let proxmox = proxmox.map_err(|error| host_error(&error))?;
+        let proxmox = proxmox.map_err(host_error)?;
         let found = match proxmox {
             Some(_) => Ok(Index::default()),
             None => Box::pin(export::read_index(beginning())).await,
@@ -130,12 +130,12 @@ impl Upload {
                 let directory = exports::unfinished(ctx)?;
                 let path = directory.path().join("backup");
                 let allowance = allowances::of(ctx, project, "backup", Purpose::Files).await?;
-                let mut file = allowance.create(&path).await.map_err(|error| host_error(&error))?;
+                let mut file = allowance.create(&path).await.map_err(host_error)?;
                 let stored = file.copy(ReaderStream::with_capacity(data, 4 * CHUNK_BYTES)).await;
-                stored.map_err(|error| host_error(&error))?;
+                stored.map_err(host_error)?;
 
                 let found = Box::pin(export::read_index(&path)).await;
-                (found.map_err(|error| host_error(&error))?, Source::File(path), Some(directory))
+                (found.map_err(host_error)?, Source::File(path), Some(directory))
             }
             Err(error) => return Err(host_error(&error)),
         };
@@ -151,9 +151,9 @@ impl Upload {
             (None, Some(_)) => {
                 Err(Error::invalid("The backup lacks an attached volume that its index lists"))
             }
-            (Some(rest), None) => rest.finish().await.map_err(|error| host_error(&error)),
+            (Some(rest), None) => rest.finish().await.map_err(host_error),
             (Some(rest), Some(number)) => {
-                let source = rest.seek(number).await.map_err(|error| host_error(&error))?;
+                let source = rest.seek(number).await.map_err(host_error)?;
                 *self.source.lock().await = Some(source);
                 Ok(())
             }

@@ -10,8 +10,8 @@ use base::id::{TemporaryId, VolumeId};
 use base::limits;
 use futures::future::BoxFuture;
 use host::export;
+use host::storage::Pool;
 use host::storage::volumes::{Base, Claim, Format, Incoming, Limits};
-use host::storage::{self, Pool};
 use lxd_member::access::Caller;
 use lxd_member::context::Context;
 use lxd_member::error::{Error, Result};
@@ -159,7 +159,7 @@ impl Offer {
             return Err(Error::invalid(text));
         }
 
-        export::check_index(&offer.index).map_err(|error| host_error(&error))?;
+        export::check_index(&offer.index).map_err(host_error)?;
         let is_wanted = wish.has_volumes || offer.index.attached.is_empty();
         if is_wanted && has_unique_snapshots(&offer.index) { Ok(offer) } else { Err(malformed()) }
     }
@@ -198,26 +198,25 @@ impl OfferedVolume {
         names: &[Option<String>],
         sizes: Limits,
     ) -> Result<()> {
-        let host = |error: storage::Error| host_error(&error);
         let Self { link, attached } = self;
         let id = TemporaryId::random();
 
-        let mut incoming = Incoming::foreign(pool, claim, sizes).await.map_err(host)?;
+        let mut incoming = Incoming::foreign(pool, claim, sizes).await.map_err(host_error)?;
         let received = async {
             let base = match names.contains(&None) {
                 true => Base::default(),
-                false => incoming.reuse(id).await.map_err(host)?,
+                false => incoming.reuse(id).await.map_err(host_error)?,
             };
             link.send(&Request::Data { attached: *attached, snapshots }).await?;
             link.send_bytes(&base.encode()).await?;
             drop(base);
 
             let mut data = link.data().await;
-            incoming.receive(names, id, &mut *data).await.map_err(host)
+            incoming.receive(names, id, &mut *data).await.map_err(host_error)
         };
 
         let received = Box::pin(received).await;
-        received.and(incoming.delete().await.map_err(host))
+        received.and(incoming.delete().await.map_err(host_error))
     }
 }
 

@@ -77,9 +77,9 @@ impl OldMember<'_> {
         let response = sent.await.map_err(|reason| reason.at(&remote.address))?;
         let response = response.error_for_status().context("copy the backup")?;
 
-        let mut file = self.allowance.create(file).await.map_err(|error| host_error(&error))?;
+        let mut file = self.allowance.create(file).await.map_err(host_error)?;
         let saved = file.copy(Box::pin(response.bytes_stream())).await;
-        saved.map(drop).map_err(|error| host_error(&error))
+        saved.map(drop).map_err(host_error)
     }
 
     fn url(&self, path: &str) -> String {

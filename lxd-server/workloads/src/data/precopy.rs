@@ -5,10 +5,9 @@ use super::original::Delivery;
 use super::transfer::{DataRequest, Fetch, Purpose};
 use base::id::{MoveId, TemporaryId, VolumeId};
 use base::limits;
-use host::storage;
 use host::storage::volumes::{Base, Format, Incoming};
 use lxd_member::context::Context;
-use lxd_member::error::{Error, Result};
+use lxd_member::error::Result;
 use lxd_resources::model::errors::host_error;
 use parking_lot::{Mutex, MutexGuard};
 use std::collections::HashMap;
@@ -71,7 +70,7 @@ pub(super) async fn fetch(ctx: &Context, deliveries: Vec<Delivery<'_>>) -> Resul
     let mut received: Result<()> = Box::pin(received).await;
 
     for rounds in all {
-        received = received.and(rounds.incoming.delete().await.map_err(host));
+        received = received.and(rounds.incoming.delete().await.map_err(host_error));
     }
     received
 }
@@ -86,7 +85,7 @@ impl<'a> Rounds<'a> {
             _ => Format::Files,
         };
 
-        let incoming = Incoming::new(pool, claim, format).map_err(host)?;
+        let incoming = Incoming::new(pool, claim, format).map_err(host_error)?;
         Ok(Self { data, format, incoming, count: 0 })
     }
 
@@ -128,8 +127,8 @@ impl<'a> Rounds<'a> {
         // The sender's copies are named after the stream, and can be in the same pool.
         let copies = if *format == Format::Changes { stream } else { TemporaryId::random() };
         match *count {
-            0 => Box::pin(incoming.receive(&data.names, copies, from)).await.map_err(host)?,
-            _ => Box::pin(incoming.update(copies, from)).await.map_err(host)?,
+            0 => Box::pin(incoming.receive(&data.names, copies, from)).await.map_err(host_error)?,
+            _ => Box::pin(incoming.update(copies, from)).await.map_err(host_error)?,
         }
 
         *count += 1;
@@ -137,8 +136,4 @@ impl<'a> Rounds<'a> {
         tracing::info!(pool = data.pool, round = *count, bytes, "Received a round of a move");
         Ok(())
     }
-}
-
-fn host(error: storage::Error) -> Error {
-    host_error(&error)
 }

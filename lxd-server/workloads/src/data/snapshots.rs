@@ -50,7 +50,7 @@ impl SnapshotContents {
         let Some(pool) = mounted_pool(ctx, &self.pool).await? else { return Ok(()) };
         let deleted =
             volumes::delete_snapshot(&pool, &self.volume, &self.name, self.id.temporary()).await;
-        deleted.map_err(|error| host_error(&error))
+        deleted.map_err(host_error)
     }
 }
 
@@ -98,7 +98,7 @@ impl Target {
             Some(live_copy) => Draft::of_live_copy(pool, claim, name, live_copy),
             None => Draft::new(pool, claim, Some(name), origin, id.temporary()).await,
         };
-        draft.map_err(|error| host_error(&error))
+        draft.map_err(host_error)
     }
 }
 
@@ -125,7 +125,7 @@ pub(crate) async fn take(
 
     // The drafts are also completed after a failure, because the rollback only finds them under their claimed names.
     for draft in drafts {
-        taken = taken.and(draft.complete().await.map(drop).map_err(|error| host_error(&error)));
+        taken = taken.and(draft.complete().await.map(drop).map_err(host_error));
     }
     taken
 }
@@ -139,7 +139,7 @@ async fn require_room(targets: &[Target]) -> Result<()> {
     }
 
     for (pool, origins) in Vec::from_iter(by_pool.into_values()) {
-        volumes::require_room(pool, &origins).await.map_err(|error| host_error(&error))?;
+        volumes::require_room(pool, &origins).await.map_err(host_error)?;
     }
     Ok(())
 }
@@ -248,7 +248,7 @@ impl Finish for RenameSnapshot {
             // The new owner knows the snapshot by its former name.
             (Err(error), Some(pool)) if error.kind == Kind::Conflict => {
                 let restored = volumes::rename_snapshot(&pool, &volume, &new, &name).await;
-                restored.map(|()| Outcome::Impossible(error)).map_err(|error| host_error(&error))
+                restored.map(|()| Outcome::Impossible(error)).map_err(host_error)
             }
             (renamed, _) => renamed.map(|()| Outcome::Complete),
         }

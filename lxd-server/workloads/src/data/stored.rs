@@ -64,8 +64,8 @@ impl Arriving {
         let directory = exports::unfinished(ctx)?;
         let path = directory.path().join("upload");
 
-        let mut file = allowance.create(&path).await.map_err(|error| host_error(&error))?;
-        let bytes = file.copy(self.chunks()).await.map_err(|error| host_error(&error))?;
+        let mut file = allowance.create(&path).await.map_err(host_error)?;
+        let bytes = file.copy(self.chunks()).await.map_err(host_error)?;
         if bytes == 0 {
             return Err(Error::invalid(format_args!("The {noun} is empty")));
         }
@@ -75,9 +75,7 @@ impl Arriving {
     /// Decompresses the upload of a disk into a sparse file, with the limits of [`Self::store`].
     pub async fn store_disk(self, ctx: &Context, project: &str) -> Result<UploadedFiles> {
         let staging = staging(ctx, project, "disk").await?;
-        UploadedFiles::store_disk(self.into_data(), staging)
-            .await
-            .map_err(|error| host_error(&error))
+        UploadedFiles::store_disk(self.into_data(), staging).await.map_err(host_error)
     }
 
     /// Reads the archive of a virtual machine up to its description. Its files have the limits of [`Self::store`].
@@ -88,7 +86,7 @@ impl Arriving {
         format: ArchiveFormat,
     ) -> Result<Archive> {
         let staging = staging(ctx, project, "virtual machine").await?;
-        Archive::open(format, self.into_data(), staging).await.map_err(|error| host_error(&error))
+        Archive::open(format, self.into_data(), staging).await.map_err(host_error)
     }
 
     fn into_data(self) -> Data {

@@ -58,7 +58,7 @@ impl Destination<'_> {
                 export::write_to(contents, compression, scratch.path(), pipe).await
             }
         };
-        written.map_err(|error| host_error(&error))
+        written.map_err(host_error)
     }
 }
 

@@ -100,8 +100,7 @@ impl Undo for Abandoned {
 /// Returns the id in the description of a volume.
 async fn described_id(ctx: &Context, pool: &str, volume: &Volume) -> Result<Option<VolumeId>> {
     let Some(pool) = mounted_pool(ctx, pool).await? else { return Ok(None) };
-    let description =
-        descriptions::read(&pool, volume).await.map_err(|error| host_error(&error))?;
+    let description = descriptions::read(&pool, volume).await.map_err(host_error)?;
     Ok(description.and_then(|description| description.id))
 }
 

@@ -63,7 +63,7 @@ pub(super) async fn apply_changed(
     prepare_networks(ctx, &on_host, &changed).await?;
     Box::pin(mirror::before_change(ctx, id)).await?;
     ports::change_container(ctx, &on_host).await?;
-    let remaining = on_host.bridge_ports().map_err(|error| host_error(&error))?;
+    let remaining = on_host.bridge_ports().map_err(host_error)?;
     boundary::detach(ctx, id, &remaining).await;
     ctx.runtime.release_interfaces(id).await;
     Ok(())
@@ -109,8 +109,8 @@ pub(super) async fn prepare_networks(
     instance: &host::instance::Instance,
     changed: &[String],
 ) -> Result<()> {
-    ctx.runtime.reserve_interfaces(instance).map_err(|error| host_error(&error))?;
-    let mut leases = instance.leases().map_err(|error| host_error(&error))?;
+    ctx.runtime.reserve_interfaces(instance).map_err(host_error)?;
+    let mut leases = instance.leases().map_err(host_error)?;
     for lease in &mut leases {
         let found = ctx.db.read_local(|tx| NETWORKS.by_name(tx, lease.network.as_str())).await?;
         let Some(found) = found else { continue };
@@ -126,13 +126,13 @@ pub(super) async fn prepare_networks(
             let config = found.config_on(ctx.node.id());
             let ids = nic::all_vlans(device);
             let carried = network::carry_vlans(&found.name, &config, &ids).await;
-            carried.map_err(|error| host_error(&error))?;
+            carried.map_err(host_error)?;
         }
     }
-    network::set_leases(&ctx.dir, instance.id, &leases).map_err(|error| host_error(&error))?;
-    let rules = instance.rules().map_err(|error| host_error(&error))?;
+    network::set_leases(&ctx.dir, instance.id, &leases).map_err(host_error)?;
+    let rules = instance.rules().map_err(host_error)?;
     let set = shared::state(ctx).firewall.set(&ctx.dir, instance.id, rules).await;
-    set.map_err(|error| host_error(&error))?;
+    set.map_err(host_error)?;
     Box::pin(boundary::attach(ctx, instance)).await?;
     ports::connect(ctx, instance, changed).await
 }
@@ -142,7 +142,7 @@ pub(super) async fn remove_rules(ctx: &Context, id: InstanceId) -> Result<()> {
     ports::disconnect(ctx, id).await;
     boundary::detach(ctx, id, &BTreeSet::new()).await;
     let removed = shared::state(ctx).firewall.set(&ctx.dir, id, InstanceRules::default()).await;
-    removed.map_err(|error| host_error(&error))?;
+    removed.map_err(host_error)?;
     ctx.runtime.release_interfaces(id).await;
     Ok(())
 }

@@ -240,5 +240,5 @@ pub async fn forget_container(ctx: &Context, id: InstanceId) -> Result<()> {
         _ => {}
     }
     ctx.local.forget_instance(id).await?;
-    network::remove_leases(&ctx.dir, id).map_err(|error| host_error(&error))
+    network::remove_leases(&ctx.dir, id).map_err(host_error)
 }

@@ -40,7 +40,7 @@ pub async fn import_disk(
     task.may_cancel = true;
     let own = ctx.clone();
     ctx.operations.spawn(task, move |_| async move {
-        let disk = Box::pin(contents.single_disk()).await.map_err(|error| host_error(&error))?;
+        let disk = Box::pin(contents.single_disk()).await.map_err(host_error)?;
         build(&own, &draft, &Origin::Disk(disk)).await?;
         drop(contents);
 

@@ -123,7 +123,7 @@ async fn include_disks(ctx: &Context, found: Expanded, access: &mut Access) -> R
         reconnect::volumes(ctx, &found).await?;
     }
     let (found, _volumes) = volumes::attach(ctx, found).await?;
-    access.include_disks(&on_host(ctx, &found)?).await.map_err(|error| host_error(&error))
+    access.include_disks(&on_host(ctx, &found)?).await.map_err(host_error)
 }
 
 fn publish(ctx: &Context, who: &Caller, event: &str, project: &str, name: &str, path: &str) {

@@ -35,12 +35,11 @@ pub async fn import_machine(
     format: ArchiveFormat,
     body: Arriving,
 ) -> Result<Operation> {
-    let host = |error| host_error(&error);
     admission::require_support(ctx, InstanceKind::VirtualMachine).await?;
 
     let mut archive = Box::pin(body.open_archive(ctx, place.project, format)).await?;
     let to = ctx.db.read(|tx| foreign::destination(tx, &place, &import.overrides)).await?;
-    let machine = archive.translate(to).await.map_err(host)?;
+    let machine = archive.translate(to).await.map_err(host_error)?;
     if import.name.is_empty() {
         import.name.clone_from(&machine.instance.name);
     }
@@ -52,7 +51,7 @@ pub async fn import_machine(
     let mut incoming = Incoming { import, machine };
     let planned = Box::pin(incoming.draft(ctx, &place, BTreeMap::new())).await?;
     Box::pin(check(ctx, &planned)).await?;
-    let contents = Box::pin(archive.store()).await.map_err(host)?;
+    let contents = Box::pin(archive.store()).await.map_err(host_error)?;
 
     let mut task = task("Creating instance", &planned.project, &planned.name);
     task.may_cancel = true;
@@ -72,8 +71,7 @@ impl Incoming {
         planned: &Draft,
         mut contents: UploadedFiles,
     ) -> Result<Draft> {
-        let host = |error| host_error(&error);
-        contents.verify().await.map_err(host)?;
+        contents.verify().await.map_err(host_error)?;
 
         let mut opened = BTreeMap::new();
         for (index, disk) in self.machine.disks.iter_mut().enumerate() {
@@ -81,7 +79,7 @@ impl Incoming {
                 index == 0 || planned.disks.iter().any(|new| new.devices.contains(&disk.device));
             let Some(file) = disk.file.as_ref().filter(|_| is_wanted) else { continue };
 
-            let data = Box::pin(contents.disk(file)).await.map_err(host)?;
+            let data = Box::pin(contents.disk(file)).await.map_err(host_error)?;
             disk.bytes = disk.bytes.max(data.bytes);
             opened.insert(disk.device.clone(), data);
         }

@@ -7,8 +7,8 @@ use crate::data::original::Original;
 use crate::data::transfer::parts;
 use base::id::TemporaryId;
 use host::image::{Disk, download};
+use host::storage::Pool;
 use host::storage::volumes::{self, BackupPart, Claim, Quota};
-use host::storage::{self, Pool};
 use lxd_member::context::Context;
 use lxd_member::db::tables::snapshots::{Saved, Snapshot};
 use lxd_member::error::{Error, Result};
@@ -62,7 +62,6 @@ impl Origin {
         quota: Quota,
         id: TemporaryId,
     ) -> Result<()> {
-        let host = |error: storage::Error| host_error(&error);
         let origin = match self {
             Self::Copy(original) => return original.fetch(ctx, pool, claim).await,
             Self::Image(fingerprint) => {
@@ -81,11 +80,11 @@ impl Origin {
             }
             Self::Disk(disk) => {
                 let unpacked = volumes::unpack_disk(pool, claim, disk, quota, id);
-                return Box::pin(unpacked).await.map_err(host);
+                return Box::pin(unpacked).await.map_err(host_error);
             }
             Self::Empty => volumes::Origin::Empty,
         };
-        volumes::create_volume(pool, claim, origin, id).await.map(drop).map_err(host)
+        volumes::create_volume(pool, claim, origin, id).await.map(drop).map_err(host_error)
     }
 }
 
@@ -172,5 +171,5 @@ pub(super) async fn unpack_image(
     let _unpacking = ctx.jobs.lock([object]).await;
     let files = images::files(ctx, fingerprint);
     let unpacked = volumes::unpack_image(pool, &files, fingerprint, quota, TemporaryId::random());
-    Box::pin(unpacked).await.map_err(|error| host_error(&error))
+    Box::pin(unpacked).await.map_err(host_error)
 }

@@ -20,7 +20,7 @@ use shared_api::config::Devices;
 /// # Errors
 /// One of the devices in `changed` is such an interface, and cannot be connected.
 pub(super) async fn connect(ctx: &Context, instance: &Instance, changed: &[String]) -> Result<()> {
-    let ports = instance.ports().map_err(|error| host_error(&error))?;
+    let ports = instance.ports().map_err(host_error)?;
     let is_required = ports.keys().any(|device| changed.contains(device));
     let ports = Vec::from_iter(ports.into_values());
     if !is_required {
@@ -55,7 +55,7 @@ pub(super) async fn require_no_outage(ctx: &Context, instance: &Expanded) -> Res
 /// Changes a running container, and connects the interfaces again that this replaces, also in a rollback. The userspace
 /// datapath of Open vSwitch would keep reading from the deleted ones.
 pub(super) async fn change_container(ctx: &Context, instance: &Instance) -> Result<()> {
-    let ports = instance.ports().map_err(|error| host_error(&error))?;
+    let ports = instance.ports().map_err(host_error)?;
     let ports = Vec::from_iter(ports.into_values());
     let index = |port: &LocalPort| interface_index(&port.interface).ok().flatten();
     let before = Vec::from_iter(ports.iter().map(index));
@@ -79,7 +79,7 @@ async fn change(ctx: &Context, instance: &Instance) -> Result<()> {
         Box::pin(crate::replicas::mirror::end(ctx, instance.id)).await?;
         changed = ctx.runtime.change(instance).await;
     }
-    changed.map_err(|error| host_error(&error))
+    changed.map_err(host_error)
 }
 
 /// Returns whether an instance has no interfaces on logical networks, or whether they can be connected now.
@@ -110,5 +110,5 @@ async fn try_to_set(ctx: &Context, id: InstanceId, ports: &[LocalPort]) {
 }
 
 async fn set(ctx: &Context, id: InstanceId, ports: &[LocalPort]) -> Result<()> {
-    ovn::chassis(ctx).await?.set_ports(id, ports).await.map_err(|error| host_error(&error))
+    ovn::chassis(ctx).await?.set_ports(id, ports).await.map_err(host_error)
 }

@@ -110,7 +110,7 @@ async fn pack(
         super::exports::from_backup::read_complete(ctx, found.row.id).await?;
     }
 
-    let owners = || instance::owners(&on_host(ctx, found)?).map_err(|error| host_error(&error));
+    let owners = || instance::owners(&on_host(ctx, found)?).map_err(host_error);
     if !found.row.kind.has_block_disks() && owners()? != "[]" {
         let text = "Instances on this file system cannot be published, because it does not support \
                     idmapped mounts";
@@ -122,12 +122,12 @@ async fn pack(
     let packed =
         read_volumes(ctx, &source, &pool, &parts, TemporaryId::random(), async |volumes| {
             for volume in &volumes.directories() {
-                let metadata = image::metadata(volume).map_err(|error| host_error(&error))?;
+                let metadata = image::metadata(volume).map_err(host_error)?;
                 let architecture = facts::architecture_name(found.row.architecture).to_owned();
                 let mut metadata = ImageMetadata { architecture, ..describe(metadata, request) };
                 add_requirements(found, &mut metadata.properties);
                 let packed = image::pack(volume, &metadata, compression, file, allowance).await;
-                packed.map_err(|error| host_error(&error))?;
+                packed.map_err(host_error)?;
             }
             Ok(())
         });

@@ -29,7 +29,7 @@ pub(super) async fn volumes(ctx: &Context, instance: &Expanded) -> Result<()> {
         };
         let pool = pool.filter(is_expected);
         if let Some(pool) = pool.filter(|pool| pool.capabilities().clones_across_members) {
-            storage::reconnect(&pool, &volume).await.map_err(|error| host_error(&error))?;
+            storage::reconnect(&pool, &volume).await.map_err(host_error)?;
         }
     }
     Ok(())

@@ -69,7 +69,7 @@ pub(super) async fn run(
 impl Stream {
     /// Creates a log, and returns it with the pipe to which the program writes.
     async fn open(path: &Path, allowance: &Allowance) -> Result<(Self, File)> {
-        let log = allowance.create(path).await.map_err(|error| host_error(&error))?;
+        let log = allowance.create(path).await.map_err(host_error)?;
         let (to, from) = pipe::pipe().context("create a pipe")?;
         let to = to.into_blocking_fd().context("create a pipe")?;
         Ok((Self { output: Output::new(from), log }, to.into()))
@@ -79,9 +79,9 @@ impl Stream {
     async fn record(self, ended: &CancellationToken) -> Result<()> {
         let Self { mut output, mut log } = self;
         while let Some(data) = output.read(ended).await {
-            log.write(data).await.map_err(|error| host_error(&error))?;
+            log.write(data).await.map_err(host_error)?;
         }
-        log.flush().await.map_err(|error| host_error(&error))?;
+        log.flush().await.map_err(host_error)?;
 
         let rest = ReaderStream::new(output.reader);
         tokio::spawn(async move { log.copy(rest).await });

@@ -54,7 +54,7 @@ impl<'a> Rehearsal<'a> {
         ctx.runtime.check(&config, &found.devices, &all).await.map_err(Error::invalid)?;
 
         let resolved = parents::resolve(ctx, found.clone(), &all.devices).await?;
-        ctx.runtime.rehearse(&on_host(ctx, &resolved)?).map_err(|error| host_error(&error))
+        ctx.runtime.rehearse(&on_host(ctx, &resolved)?).map_err(host_error)
     }
 
     /// Names the settings of an instance that can prevent its start although [`Self::check`] has passed.

@@ -23,7 +23,7 @@ impl Task<Context> for Repair {
         let instances = repair_instances(ctx).await;
         let advertisements = ctx.networks.restore_advertisements().await;
 
-        let network = rules.and(advertisements).map_err(|error| host_error(&error));
+        let network = rules.and(advertisements).map_err(host_error);
         network.and(instances).inspect_err(|error| {
             tracing::warn!("Could not restore the settings of the host: {}", error.chain());
         })

@@ -395,7 +395,7 @@ pub async fn remove_all(ctx: &Context) -> Result<()> {
             state::halt(ctx, id, Stop::Forced).await?;
         }
         apply::remove_rules(ctx, id).await?;
-        network::remove_leases(&ctx.dir, id).map_err(|error| host_error(&error))?;
+        network::remove_leases(&ctx.dir, id).map_err(host_error)?;
         outages::end(ctx, id)?;
         ctx.local.forget_instance(id).await?;
         fs::remove_dir_all(record.path()).context("delete the records of a container")?;

@@ -269,7 +269,7 @@ pub async fn start(ctx: &Context, id: InstanceId) -> Result<()> {
     apply::grow_disk(ctx, &found).await;
     let (found, _volumes) = volumes::attach(ctx, found).await?;
     let on_host = tenancy::limited(ctx, &found).await?;
-    ctx.runtime.prepare(&on_host).await.map_err(|error| host_error(&error))?;
+    ctx.runtime.prepare(&on_host).await.map_err(host_error)?;
     application::forget_exit(&on_host.volume).await.context("remove the last exit code")?;
     health::forget(ctx, id);
 
@@ -277,7 +277,7 @@ pub async fn start(ctx: &Context, id: InstanceId) -> Result<()> {
     ctx.local.set_running(id, true).await?;
     let started = async {
         apply::prepare_networks(ctx, &on_host, &devices).await?;
-        ctx.runtime.start(&on_host).await.map_err(|error| host_error(&error))
+        ctx.runtime.start(&on_host).await.map_err(host_error)
     };
     if let Err(error) = started.await {
         // A container that could not be ended still needs its filters.

@@ -67,7 +67,7 @@ impl Undo for DeleteEnclosure {
 
     async fn undo(self, ctx: &Context) -> Result<()> {
         shared::state(ctx).trial_ports.lock().retain(|_, port| port.first != self.0);
-        enclosure::delete(self.0).await.map_err(|error| host_error(&error))
+        enclosure::delete(self.0).await.map_err(host_error)
     }
 }
 
@@ -79,7 +79,7 @@ pub async fn enclose(ctx: &Context, job: &mut Job, all: &[Service]) -> Result<De
 
     let deletion = DeleteEnclosure(first);
     job.undo(&deletion).await?;
-    enclosure::create(first).await.map_err(|error| host_error(&error))?;
+    enclosure::create(first).await.map_err(host_error)?;
 
     let address = |number: u8| Ipv4Addr::new(192, 168, 255, number);
     let mut names = Vec::new();

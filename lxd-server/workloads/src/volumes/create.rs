@@ -8,8 +8,8 @@ use crate::data::original::Original;
 use base::failpoint::reached;
 use base::id::{MemberId, VolumeId};
 use host::image::Disk;
+use host::storage::Pool;
 use host::storage::volumes::{self, BackupPart, Claim, Origin as HostOrigin, block};
-use host::storage::{self, Pool};
 use lxd_member::access::{Action, Caller, EntityType, Object, authorize};
 use lxd_member::context::Context;
 use lxd_member::db::Tx;
@@ -318,13 +318,12 @@ impl Origin {
 
     /// Creates the data of a volume, and limits its size.
     async fn fill(&self, ctx: &Context, pool: &Pool, row: &Volume, claim: &Claim) -> Result<()> {
-        let host = |error: storage::Error| host_error(&error);
         match self {
             Self::Empty | Self::File(_) | Self::Disk(_) => {
                 let created =
                     volumes::create_volume(pool, claim, HostOrigin::Empty, row.id.temporary())
                         .await;
-                created.map_err(host)?;
+                created.map_err(host_error)?;
 
                 let volume = claim.volume_name();
                 let filled = match self {
@@ -332,7 +331,7 @@ impl Origin {
                     Self::Disk(disk) => Box::pin(block::convert(pool, volume, disk)).await,
                     _ => Ok(()),
                 };
-                filled.map_err(host)?;
+                filled.map_err(host_error)?;
                 resize(ctx, row).await
             }
             Self::Copy(original) => {
@@ -346,7 +345,7 @@ impl Origin {
                     .await?;
                 let quota = quota.of_backup();
                 data.restore(pool, claim, parts, quota, row.id.temporary()).await?;
-                quota.tolerate(limit(ctx, row).await?).map_err(host)
+                quota.tolerate(limit(ctx, row).await?).map_err(host_error)
             }
         }
     }

@@ -100,7 +100,7 @@ impl Undo for ResizeVolume {
             Some(row) => match limit(ctx, &row).await? {
                 // The database has the smaller size, which applies with the next change.
                 Err(storage::Error::OnlyGrows) => Ok(()),
-                limited => limited.map_err(|error| host_error(&error)),
+                limited => limited.map_err(host_error),
             },
             None => Ok(()),
         }
@@ -123,7 +123,7 @@ impl Undo for GrowVolume {
         let Some(row) = row.filter(|row| size(row) != self.new_bytes) else { return Ok(()) };
         let pool = pool(ctx, &row.pool).await?;
         let restored = block::set_size(&pool, &row.on_host(), self.former_bytes).await;
-        restored.map_err(|error| host_error(&error))
+        restored.map_err(host_error)
     }
 }
 
@@ -154,7 +154,7 @@ pub(crate) async fn restore_size(ctx: &Context, volume: &table::Volume) -> Resul
 
 /// Limits the size of a volume to its key `size`.
 pub(super) async fn resize(ctx: &Context, volume: &table::Volume) -> Result<()> {
-    limit(ctx, volume).await?.map_err(|error| host_error(&error))
+    limit(ctx, volume).await?.map_err(host_error)
 }
 
 pub(super) async fn limit(

@@ -45,7 +45,7 @@ pub async fn import_disk(
     let own = ctx.clone();
     let who = subject.who.clone();
     ctx.operations.spawn(task, move |_| async move {
-        let disk = Box::pin(contents.single_disk()).await.map_err(|error| host_error(&error))?;
+        let disk = Box::pin(contents.single_disk()).await.map_err(host_error)?;
         draft.config.insert("size".to_owned(), exact_size(disk.bytes));
         build(&own, &draft, &Origin::Disk(disk)).await?;
         drop(contents);

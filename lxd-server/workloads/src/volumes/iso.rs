@@ -43,6 +43,6 @@ pub async fn import_iso(
 
 async fn room(ctx: &Context, draft: &Draft) -> Result<Bound> {
     let measured = storage::resources(&pool(ctx, &draft.pool).await?).await;
-    let bytes = measured.map_err(|error| host_error(&error))?.space_available;
+    let bytes = measured.map_err(host_error)?.space_available;
     Ok(Bound { bytes, name: "the free space of the storage pool" })
 }

@@ -75,7 +75,7 @@ pub async fn state(ctx: &Context, subject: NamedVolume<'_>) -> Result<VolumeStat
     let found = ctx.db.read(|tx| subject.find(tx, node)).await?;
     let volume = load(ctx, found.id).await?;
     let usage = volumes::volume_usage(&pool(ctx, &volume.pool).await?, &volume.on_host()).await;
-    let used = usage.map_err(|error| host_error(&error))?;
+    let used = usage.map_err(host_error)?;
     let total = device::get(&volume.config, "size").and_then(|size| size.parse().ok());
     let total = total.map_or(0, Size::bytes);
     Ok(VolumeState { usage: used.map(|used| VolumeStateUsage { used, total }) })

@@ -90,7 +90,7 @@ impl Part {
             check_snapshot_size(&pool, &volume, name, quota(&self.volume)).await?;
             require_room(&pool, &[Origin::Snapshot(&volume, name)]).await
         };
-        checked.await.map_err(|error| host_error(&error))
+        checked.await.map_err(host_error)
     }
 
     /// Gives the locked volume the files of the part. The inner error is that of the exchange of the files.

@@ -183,7 +183,7 @@ pub(super) async fn restore(ctx: &Context, subject: NamedVolume<'_>, name: &str)
         let taken = ctx.db.read(|tx| table::of_volume(tx, id)).await?;
         let taken = taken.into_iter().find(|taken| taken.name == name);
         let taken = taken.ok_or_else(|| Error::not_found("Snapshot not found"))?;
-        replace_files(ctx, &volume, &taken.name).await?.map_err(|error| host_error(&error))
+        replace_files(ctx, &volume, &taken.name).await?.map_err(host_error)
     });
     restored.await?;
     announce_restore(ctx, subject.who, &volume, name);

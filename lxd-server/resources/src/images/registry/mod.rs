@@ -50,7 +50,7 @@ impl<'a> Wanted<'a> {
         progress: Option<&'a Progress>,
     ) -> Result<Self> {
         let reference = Reference::new(&server.url, &server.name);
-        let reference = reference.map_err(|error| host_error(&error))?;
+        let reference = reference.map_err(host_error)?;
         kinds::require_kind(InstanceKind::Container, server.kind)
             .map_err(|error| error.prefix("Registries only have images of containers"))?;
 

@@ -127,7 +127,7 @@ async fn pull(
 /// Adds a packed image to the project, and returns its fingerprint.
 async fn add(ctx: &Context, wanted: &Wanted<'_>, digest: &Digest, files: &Files) -> Result<String> {
     let (found, flushed) = tokio::join!(host::image::inspect(files, None), fetch::flush(files));
-    let found = found.map_err(|error| host_error(&error))?;
+    let found = found.map_err(host_error)?;
     flushed?;
 
     let mut image = Image {

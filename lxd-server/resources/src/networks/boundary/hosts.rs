@@ -93,10 +93,10 @@ async fn publish(ctx: &Context) -> Result<()> {
     // The rules for bridges already cover their addresses.
     let bridges = layout::read(ctx).await?.bridges;
     let subnets = Vec::from_iter(bridges.iter().flat_map(|bridge| &bridge.subnets));
-    let mut own = host::network::addresses().await.map_err(|error| host_error(&error))?;
+    let mut own = host::network::addresses().await.map_err(host_error)?;
     own.retain(|address| !subnets.iter().any(|subnet| subnet.contains(address)));
     let names = Vec::from_iter(bridges.iter().map(|bridge| bridge.name.as_str()));
-    let gateways = hwaddrs(&names).await.map_err(|error| host_error(&error))?;
+    let gateways = hwaddrs(&names).await.map_err(host_error)?;
     own.extend(gateways.into_iter().map(|hwaddr| IpAddr::from(link_local(hwaddr))));
 
     let node = ctx.node.id();

@@ -64,7 +64,7 @@ impl Task<Context> for Follower {
         }
 
         let applied = self.0.follow(enforcer.apply(ctx).boxed()).await;
-        let inspected = enforcer.boundary.inspect_all().await.map_err(|error| host_error(&error));
+        let inspected = enforcer.boundary.inspect_all().await.map_err(host_error);
         applied.and(inspected).inspect_err(|error| {
             tracing::warn!("The rules between projects may be outdated: {}", error.chain());
         })
@@ -89,7 +89,7 @@ pub async fn attach(ctx: &Context, instance: &Instance) -> Result<()> {
     }
 
     // The start reports a missing bridge.
-    let mut ports = instance.bridge_ports().map_err(|error| host_error(&error))?;
+    let mut ports = instance.bridge_ports().map_err(host_error)?;
     ports.retain(|port| !matches!(interface_index(&port.bridge), Ok(None)));
     if ports.is_empty() {
         return Ok(());
@@ -202,7 +202,7 @@ impl Enforcer {
             self.boundary.set(Some(id), self.part(id, layout).unwrap_or_default());
         }
 
-        self.boundary.apply(layout).await.map_err(|error| host_error(&error))
+        self.boundary.apply(layout).await.map_err(host_error)
     }
 
     fn part(&self, id: InstanceId, layout: &Layout) -> Option<OwnerInterfaces> {
@@ -230,7 +230,7 @@ impl Enforcer {
     }
 
     async fn inspect(&self, bridge: &str) -> Result<()> {
-        self.boundary.inspect(bridge).await.map_err(|error| host_error(&error))
+        self.boundary.inspect(bridge).await.map_err(host_error)
     }
 }
 

@@ -38,7 +38,7 @@ use std::net::IpAddr;
 
 /// Returns an error if this host cannot encrypt tunnels.
 pub async fn check_host() -> Result<()> {
-    Encryption::check_support().await.map_err(|error| host_error(&error))
+    Encryption::check_support().await.map_err(host_error)
 }
 
 /// Checks that this host can encrypt a network, if its keys ask for that.
@@ -89,10 +89,10 @@ pub(super) async fn settings(
         return switch_off(ctx, &network.name).await.map(|()| None);
     };
     let attachment = Attachment { root: &ctx.dir, network: &network.name };
-    let (files, key) = attachment.attach(port).map_err(|error| host_error(&error))?;
+    let (files, key) = attachment.attach(port).map_err(host_error)?;
     if !published(&network.config).contains(&key) {
         // For the other members, a published key means that this host sends no more cleartext.
-        end_cleartext(&network.name).await.map_err(|error| host_error(&error))?;
+        end_cleartext(&network.name).await.map_err(host_error)?;
         publish_first(ctx, &network.name, key).await;
     }
 
@@ -130,7 +130,7 @@ pub(super) async fn switch_off(ctx: &Context, network: &str) -> Result<()> {
         keys.try_for_each(|key| NETWORKS.set_key(tx, object.id, node, key, None))
     });
     withdraw.await?;
-    attachment.remove().map_err(|error| host_error(&error))
+    attachment.remove().map_err(host_error)
 }
 
 async fn check_members(others: &[OtherMember]) -> Result<()> {

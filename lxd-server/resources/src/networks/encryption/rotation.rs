@@ -206,9 +206,9 @@ async fn with_files<T>(
     let _locked = ctx.jobs.lock(locks).await;
 
     let keys = |network: &&str| Attachment { root: &ctx.dir, network }.keys(link.port).transpose();
-    let files = names.iter().find_map(keys).transpose().map_err(|error| host_error(&error))?;
+    let files = names.iter().find_map(keys).transpose().map_err(host_error)?;
     let files = files.ok_or_else(|| Error::conflict("No network of this member uses the link"))?;
-    action(&files).map_err(|error| host_error(&error))
+    action(&files).map_err(host_error)
 }
 
 /// Returns the node id of the member that replaces its key now. Members take turns, because a switch starts a

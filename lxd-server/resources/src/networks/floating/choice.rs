@@ -160,7 +160,7 @@ async fn ask(ctx: &Context, node: MemberId, question: Question) -> Finding {
 }
 
 async fn examine(ctx: &Context, floating: &Floating, probes: bool) -> Result<Finding> {
-    let addresses = Addresses::read(&ctx.dir).await.map_err(|error| host_error(&error))?;
+    let addresses = Addresses::read(&ctx.dir).await.map_err(host_error)?;
     if addresses.is_foreign(floating.address) {
         return Ok(Finding::InUse(format!("the host {}", ctx.host)));
     }
@@ -169,7 +169,7 @@ async fn examine(ctx: &Context, floating: &Floating, probes: bool) -> Result<Fin
         Ok(position) => position,
         Err(error) => return Ok(Finding::Unsuitable(error.chain())),
     };
-    if probes && let Some(hwaddr) = position.probe().await.map_err(|error| host_error(&error))? {
+    if probes && let Some(hwaddr) = position.probe().await.map_err(host_error)? {
         return Ok(Finding::InUse(format!("the device with the MAC address {hwaddr}")));
     }
 
@@ -188,7 +188,7 @@ async fn examine(ctx: &Context, floating: &Floating, probes: bool) -> Result<Fin
 async fn locate(ctx: &Context, addresses: &Addresses, floating: &Floating) -> Result<Position> {
     let Floating { address, settings, .. } = floating;
     let position = addresses.locate(*address, settings.parent.as_deref()).await;
-    let position = position.map_err(|error| host_error(&error))?;
+    let position = position.map_err(host_error)?;
 
     let interface = position.interface();
     let managed = ctx.db.read_local(|tx| NETWORKS.by_name(tx, interface)).await?;

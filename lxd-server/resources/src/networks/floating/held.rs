@@ -114,7 +114,7 @@ impl Held {
         self.entries.remove(&address);
 
         let removed = async { Addresses::read(&ctx.dir).await?.remove(address).await };
-        removed.await.map_err(|error| host_error(&error))
+        removed.await.map_err(host_error)
     }
 
     /// Gives the addresses the lifetime of the lease, and removes those that this member has lost.
@@ -127,7 +127,7 @@ impl Held {
         let own = ctx.db.read_local(|tx| floating_addresses::of_member(tx, node)).await?;
 
         self.entries.retain(|address, _| own.iter().any(|one| one.address == *address));
-        self.apply(ctx, &own, until).await.map_err(|error| host_error(&error))
+        self.apply(ctx, &own, until).await.map_err(host_error)
     }
 
     async fn apply(

@@ -114,7 +114,7 @@ async fn leave_one(ctx: &Context, old: Assignment, otherwise: Otherwise) -> Resu
 async fn inherit(ctx: &Context) -> Result<Vec<Assignment>> {
     held::lock(ctx).await.refresh(ctx).await?;
 
-    let present = Addresses::read(&ctx.dir).await.map_err(|error| host_error(&error))?.floating();
+    let present = Addresses::read(&ctx.dir).await.map_err(host_error)?.floating();
     let own = held::own_assignments(ctx).await?;
     Ok(own.iter().filter(|one| !present.contains(&one.address)).copied().collect())
 }

@@ -84,7 +84,7 @@ pub(super) async fn ends(
     networks: &[HostObject],
     own: Option<IpAddr>,
 ) -> Result<BTreeMap<String, End>> {
-    let interfaces = Interfaces::read().await.map_err(|error| host_error(&error))?;
+    let interfaces = Interfaces::read().await.map_err(host_error)?;
 
     let mut ends = BTreeMap::new();
     for HostObject { name, kind, config } in networks {
@@ -170,7 +170,7 @@ fn logical_mtus(networks: &[Object], node: MemberId) -> BTreeMap<String, u32> {
 
 async fn send(ctx: &Context, request: &Request) -> Result<()> {
     let probe = find(ctx, request.id)?;
-    let interfaces = Interfaces::read().await.map_err(|error| host_error(&error))?;
+    let interfaces = Interfaces::read().await.map_err(host_error)?;
 
     for (network, joiner) in &request.networks {
         match joiner {

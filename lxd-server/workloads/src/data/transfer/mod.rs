@@ -8,7 +8,7 @@ mod stream;
 pub(super) use receiver::Fetch;
 pub(crate) use receiver::{fetch_iso, reporter};
 pub(crate) use sender::{LocalVolume, Reading, read_together, read_volumes};
-pub use sender::{has_subvolumes, send_data};
+pub use sender::{is_unsendable, send_data};
 pub(super) use stream::{Receiver, Stream};
 
 use base::id::{MemberId, MoveId, TemporaryId};

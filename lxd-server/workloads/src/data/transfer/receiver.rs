@@ -1,11 +1,11 @@
 //! The side of a transfer that requests the data and stores it.
 
-use super::sender::{LocalVolume, has_subvolumes, open};
+use super::sender::{LocalVolume, is_unsendable, open};
 use super::{DataRequest, Purpose};
 use base::id::{TemporaryId, VolumeId};
 use futures::FutureExt;
+use host::storage::Pool;
 use host::storage::volumes::{self, Base, Claim, Format, Incoming};
-use host::storage::{self, Pool};
 use lxd_member::context::Context;
 use lxd_member::db::tables::objects::POOLS;
 use lxd_member::db::tables::volumes::Volume;
@@ -82,7 +82,6 @@ impl Fetch<'_> {
                 .await;
         }
 
-        let host = |error: storage::Error| host_error(&error);
         let id = TemporaryId::random();
         let exists = claim.volume_name().path(&pool.path()).exists();
         let format = match self.format(ctx, pool).await? {
@@ -92,18 +91,18 @@ impl Fetch<'_> {
             _ => Format::Files,
         };
 
-        let mut incoming = Incoming::new(pool, claim, format).map_err(host)?;
+        let mut incoming = Incoming::new(pool, claim, format).map_err(host_error)?;
         let received = async {
             let base = match exists && format != Format::Clones {
-                true => incoming.reuse(id).await.map_err(host)?,
+                true => incoming.reuse(id).await.map_err(host_error)?,
                 false => Base::default(),
             };
             let data = self.open(ctx, id, format, base).await?;
-            incoming.receive(&self.names, id, data).await.map_err(host)
+            incoming.receive(&self.names, id, data).await.map_err(host_error)
         };
         let received = received.boxed().await;
 
-        received.and(incoming.delete().await.map_err(host))
+        received.and(incoming.delete().await.map_err(host_error))
     }
 
     /// Returns the best format for a new volume in this pool.
@@ -119,13 +118,13 @@ impl Fetch<'_> {
             return Ok(format);
         }
 
-        let has_nested = match self.owner {
-            None => has_subvolumes(ctx, self.volume).await?,
+        let needs_files = match self.owner {
+            None => is_unsendable(ctx, self.volume).await?,
             Some(owner) => {
                 owner.remote.get(&paths::internal_instance_data(self.volume.get())).await?
             }
         };
-        Ok(if has_nested { Format::Files } else { format })
+        Ok(if needs_files { Format::Files } else { format })
     }
 
     /// Requests the data as a stream with a new id. `base` describes the files that the receiver has.

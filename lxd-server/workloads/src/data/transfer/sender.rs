@@ -98,26 +98,26 @@ impl LocalVolume {
         purpose: Purpose,
         parts: impl Iterator<Item = (&Option<String>, &Option<String>)>,
     ) -> Result<()> {
-        let host = |error: storage::Error| host_error(&error);
         for (part, name) in parts {
             let origin = match part {
                 Some(snapshot) => Origin::Snapshot(&self.volume, snapshot),
                 None => Origin::Volume(&self.volume),
             };
-            volumes::require_room(pool, &[origin]).await.map_err(host)?;
+            volumes::require_room(pool, &[origin]).await.map_err(host_error)?;
 
             let id = TemporaryId::random();
-            let copy =
-                async { Draft::new(pool, claim, name.as_deref(), origin, id).await.map_err(host) };
+            let copy = async {
+                Draft::new(pool, claim, name.as_deref(), origin, id).await.map_err(host_error)
+            };
             // The job of a move has locked the data, and nothing changes it.
             if part.is_some() || matches!(purpose, Purpose::Move(_)) {
-                copy.await?.complete().await.map_err(host)?;
+                copy.await?.complete().await.map_err(host_error)?;
                 continue;
             }
             let copied = ctx.jobs.run(ctx, "Copying volume", [data_lock(self.id)], async |job| {
                 pause::during(ctx, job, &self.users, slice::from_ref(pool), copy).await
             });
-            copied.await?.complete().await.map_err(host)?;
+            copied.await?.complete().await.map_err(host_error)?;
         }
         Ok(())
     }
@@ -163,7 +163,7 @@ pub async fn send_data(ctx: &Context, id: VolumeId, request: DataRequest) -> Res
 }
 
 /// Returns whether a volume of this member or one of its snapshots contains btrfs subvolumes or flags, which `btrfs send` loses.
-pub async fn has_subvolumes(ctx: &Context, id: VolumeId) -> Result<bool> {
+pub async fn is_unsendable(ctx: &Context, id: VolumeId) -> Result<bool> {
     let names = ctx.db.read(|tx| snapshots::names(tx, id)).await?;
     Ok(find_unsendable(ctx, id, &parts(&names, None)).await?.is_some())
 }
@@ -174,7 +174,7 @@ async fn find_unsendable(
     parts: &[Option<String>],
 ) -> Result<Option<storage::Error>> {
     let (source, pool) = LocalVolume::find(ctx, id, parts).await?;
-    volumes::find_unsendable(&pool, &source.volume, parts).await.map_err(|error| host_error(&error))
+    volumes::find_unsendable(&pool, &source.volume, parts).await.map_err(host_error)
 }
 
 /// Reads the description of the files that the receiver of a stream already has.
@@ -242,13 +242,13 @@ pub(crate) async fn read_volumes(
     let LocalVolume { users, volume, .. } = source;
     let prepare = async {
         let prepared = volumes::prepare(pool, volume, parts, id).await;
-        prepared.map_err(|error| host_error(&error))
+        prepared.map_err(host_error)
     };
 
     if !source.may_change(ctx, parts) {
         let prepared = prepare.await?;
         let done = read(&prepared).await;
-        prepared.delete().await.map_err(|error| host_error(&error))?;
+        prepared.delete().await.map_err(host_error)?;
         return done;
     }
 
@@ -259,7 +259,7 @@ pub(crate) async fn read_volumes(
             true => read.await,
             false => pause::during(ctx, job, users, slice::from_ref(pool), read).await,
         };
-        prepared.delete().await.map_err(|error| host_error(&error))?;
+        prepared.delete().await.map_err(host_error)?;
         done
     });
     done.await
@@ -279,7 +279,7 @@ pub(crate) async fn read_together(
     let prepare = async {
         for Reading { source, pool, parts } in all {
             let one = volumes::prepare(pool, &source.volume, parts, TemporaryId::random()).await;
-            prepared.push(one.map_err(|error| host_error(&error))?);
+            prepared.push(one.map_err(host_error)?);
         }
         Ok(())
     };
@@ -297,7 +297,7 @@ pub(crate) async fn read_together(
     }
 
     for one in &prepared {
-        done = done.and(one.delete().await.map_err(|error| host_error(&error)));
+        done = done.and(one.delete().await.map_err(host_error));
     }
     done
 }

@@ -53,13 +53,14 @@ impl Stream<'_> {
         let locks = Vec::from_iter(may_change.then(|| data_lock(source.id)));
 
         let steps = async move |job: &mut Job| {
-            let prepare =
-                async { volumes::prepare(pool, &source.volume, parts, id).await.map_err(host) };
+            let prepare = async {
+                volumes::prepare(pool, &source.volume, parts, id).await.map_err(host_error)
+            };
             let prepared = pause::during(ctx, job, users, &[], Box::pin(prepare)).await?;
 
             let writers = if prepared.is_copy() { &[] } else { users };
             let sent = Box::pin(self.send_prepared(ctx, job, &prepared, writers, pool, to)).await;
-            sent.and(prepared.delete().await.map_err(host))
+            sent.and(prepared.delete().await.map_err(host_error))
         };
         ctx.jobs.run(ctx, "Reading volume", locks, steps).await
     }
@@ -75,7 +76,7 @@ impl Stream<'_> {
         mut to: DuplexStream,
     ) -> Result<()> {
         let Self { format, base, accepts_passes, receiver, .. } = self;
-        let mut sending = prepared.begin(format, base, &mut to).await.map_err(host)?;
+        let mut sending = prepared.begin(format, base, &mut to).await.map_err(host_error)?;
         if accepts_passes && format == Format::Files && !writers.is_empty() {
             receiver.unless_gone(ctx, &[], Box::pin(sending.send_ahead())).await?;
         }
@@ -100,21 +101,17 @@ impl Receiver<'_> {
         step: impl Future<Output = Result<(), storage::Error>>,
     ) -> Result<()> {
         let member = match self {
-            Self::Server(link) => return link.unless_closed(step).await?.map_err(host),
+            Self::Server(link) => return link.unless_closed(step).await?.map_err(host_error),
             Self::Member(member) => member,
         };
 
         // Paused instances cannot wait until the network is repaired.
         let is_urgent = member != ctx.node.id() && !paused.is_empty();
         tokio::select! {
-            sent = step => sent.map_err(host),
+            sent = step => sent.map_err(host_error),
             () = lookup::gone(ctx, member), if is_urgent => {
                 Err(Error::unavailable("The receiving member does not answer"))
             }
         }
     }
-}
-
-fn host(error: storage::Error) -> Error {
-    host_error(&error)
 }

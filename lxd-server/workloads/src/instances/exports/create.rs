@@ -223,7 +223,7 @@ pub async fn index(
     let has_disk = row.kind.has_block_disks();
     if !has_disk {
         // LXD changes the owners of the files if they differ from those that an instance needs.
-        let owners = instance::owners(&on_host).map_err(|error| host_error(&error))?;
+        let owners = instance::owners(&on_host).map_err(host_error)?;
         container.config.insert("volatile.last_state.idmap".to_owned(), owners);
     }
 

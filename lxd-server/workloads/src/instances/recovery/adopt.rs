@@ -179,9 +179,7 @@ async fn custom_row(one: &Unknown, chosen: &Chosen) -> Result<Volume> {
     let is_block = match &described {
         Some(described) => is_disk(&described.content_type),
         None if one.owner.is_some() || !one.found.has_files => false,
-        None => {
-            found::is_block(&one.pool, &one.found.volume).await.map_err(|it| host_error(&it))?
-        }
+        None => found::is_block(&one.pool, &one.found.volume).await.map_err(host_error)?,
     };
     let mut described = described.unwrap_or_default();
     if is_block && let Some(bytes) = block::size(&one.pool, &one.found.volume) {

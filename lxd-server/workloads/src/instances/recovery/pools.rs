@@ -36,7 +36,7 @@ pub(super) async fn open(ctx: &Context, request: PoolsPost, others: &[Pool]) -> 
         if let Some(stored) = ctx.db.read(|tx| stored(tx, &pool)).await? {
             pool.config.extend(stored.config);
         }
-        existing::open(&pool, others).await.map_err(|error| host_error(&error))
+        existing::open(&pool, others).await.map_err(host_error)
     };
     opened.await.map_err(|error: Error| error.prefix(failed))
 }

@@ -112,10 +112,10 @@ async fn compare(ctx: &Context, all: &[Pool]) -> Result<Survey> {
         let volume = &one.found.volume;
         one.running = running.iter().find(|found| found.volume == path).map(|found| found.id);
         let description = descriptions::read(&one.pool, volume).await;
-        one.description = description.map_err(|error| host_error(&error))?;
+        one.description = description.map_err(host_error)?;
         if one.kind == Kind::Container {
             let length = found::machine_disk(&one.pool, volume).await;
-            one.disk_bytes = length.map_err(|error| host_error(&error))?;
+            one.disk_bytes = length.map_err(host_error)?;
         }
 
         let namesake = ctx.db.read_local(|tx| places::instance_id(tx, &one.project, &one.name));

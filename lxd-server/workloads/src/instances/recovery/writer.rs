@@ -194,7 +194,7 @@ async fn reconcile(ctx: &Context, catalog: &mut Catalog, attempts: &mut Attempts
             attempts.extend(attempt.map(|attempt| (one.id, attempt)));
         }
 
-        descriptions::prune(pool).await.map_err(|error| host_error(&error))?;
+        descriptions::prune(pool).await.map_err(host_error)?;
     }
     Ok(is_complete)
 }

@@ -14,7 +14,7 @@ use base::id::{MoveId, VolumeId};
 use host::storage;
 use host::storage::volumes::{self, Round, Sent};
 use lxd_member::context::Context;
-use lxd_member::error::{Error, Result};
+use lxd_member::error::Result;
 use lxd_member::jobs::Job;
 use lxd_resources::model::errors::host_error;
 use lxd_resources::model::placement::Together;
@@ -58,7 +58,7 @@ impl Sender<'_> {
                 }
             }
             for sent in sent.into_values() {
-                served = served.and(sent.delete().await.map_err(host));
+                served = served.and(sent.delete().await.map_err(host_error));
             }
             served
         };
@@ -86,22 +86,20 @@ impl Sender<'_> {
                 reached("move: stopped");
                 Round::Last
             }
-            _ => Round::begin(&pool, &source.volume).await.map_err(host)?,
+            _ => Round::begin(&pool, &source.volume).await.map_err(host_error)?,
         };
         let prepare = async {
-            volumes::prepare(&pool, &source.volume, &request.parts, request.id).await.map_err(host)
+            volumes::prepare(&pool, &source.volume, &request.parts, request.id)
+                .await
+                .map_err(host_error)
         };
         // The pause lets writes in progress finish.
         let outgoing = pause::during(ctx, self.job, &group.ids, &[], prepare).await?;
-        sent.push(outgoing).await.map_err(host)?;
+        sent.push(outgoing).await.map_err(host_error)?;
         match ended.run_until_cancelled(sent.send(round, request.format, to)).await {
             // The receiver has given up, and reports its reason.
             None | Some(Err(storage::Error::Interrupted)) => Ok(()),
-            Some(done) => done.map_err(host),
+            Some(done) => done.map_err(host_error),
         }
     }
-}
-
-fn host(error: storage::Error) -> Error {
-    host_error(&error)
 }

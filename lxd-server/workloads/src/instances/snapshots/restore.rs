@@ -265,5 +265,5 @@ async fn check_disk(ctx: &Context, restored: &Expanded, snapshot: &str) -> Resul
     disk.check_snapshot(&pool, &volume, snapshot, quota.of_backup()).await?;
 
     let origin = [Origin::Snapshot(&volume, snapshot)];
-    require_room(&pool, &origin).await.map_err(|error| host_error(&error))
+    require_room(&pool, &origin).await.map_err(host_error)
 }

@@ -86,7 +86,7 @@ impl Arrival<'_> {
         }
 
         let on_host = on_host(ctx, &found)?;
-        ctx.runtime.prepare(&on_host).await.map_err(|error| host_error(&error))?;
+        ctx.runtime.prepare(&on_host).await.map_err(host_error)?;
 
         // With this record, the machine boots if the host fails after the handover.
         ctx.local.set_running(id, true).await?;
@@ -94,7 +94,7 @@ impl Arrival<'_> {
         apply::prepare_networks(ctx, &on_host, &devices).await?;
 
         let memory = Machine::new(&*ctx.runtime, id).arrive(&on_host, self.blueprint).await;
-        memory.map_err(|error| host_error(&error))
+        memory.map_err(host_error)
     }
 
     /// Copies the memory, and waits until both machines have confirmed it.
