@@ -167,7 +167,8 @@ impl Names<'_> {
             return Ok(KeyedType::new(paths::API, &[config::server::KEYS]));
         }
         let name = self.line.argument("driver");
-        if let Some(driver) = config::pool::DRIVERS.iter().find(|one| Some(one.name) == name) {
+        if let Some(driver) = config::pool::DRIVERS.iter().find(|driver| Some(driver.name) == name)
+        {
             return Ok(KeyedType::new(paths::STORAGE_POOL, &[config::pool::COMMON, driver.keys]));
         }
         KeyedType::of(&self.line.command).context("The command has no configuration keys")

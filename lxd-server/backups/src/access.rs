@@ -79,7 +79,8 @@ impl Access {
         let damage = self.damage(ctx).await?.unwrap_or_default();
 
         let notices = found.iter().filter_map(Notice::parse);
-        let mut notices: HashMap<_, _> = notices.map(|one| (one.about.clone(), one)).collect();
+        let mut notices: HashMap<_, _> =
+            notices.map(|notice| (notice.about.clone(), notice)).collect();
 
         let mut entries = Vec::from_iter(found.into_iter().filter_map(Entry::parse));
         let lineage = ctx.db.read(Lineage::read).await?;

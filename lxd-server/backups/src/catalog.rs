@@ -210,7 +210,7 @@ pub(super) fn find_projects(
     for entry in entries {
         let subject = &entry.backup.subject;
         let found = match entry.project_in(cluster) {
-            Some(id) => projects.iter().find(|one| one.id == id).map(|one| &one.name),
+            Some(id) => projects.iter().find(|project| project.id == id).map(|one| &one.name),
             None => {
                 let owner = lineage.owner(&entry.backup).map(|owner| &owner.subject.project);
                 owner.filter(|project| **project == subject.project)
@@ -230,11 +230,11 @@ pub(super) fn flag_incomplete_groups(entries: &mut [Entry]) {
     // A run that has waited for a lock can have repeated its uploads.
     let moment = |entry: &Entry| (entry.run.clone(), entry.backup.created_at);
     let mut intact: HashMap<_, usize> = HashMap::new();
-    for entry in entries.iter().filter(|one| one.position.is_some() && !one.is_flawed()) {
+    for entry in entries.iter().filter(|entry| entry.position.is_some() && !entry.is_flawed()) {
         *intact.entry(moment(entry)).or_default() += 1;
     }
 
-    for entry in entries.iter_mut().filter(|one| !one.is_flawed()) {
+    for entry in entries.iter_mut().filter(|entry| !entry.is_flawed()) {
         if entry.position.is_some_and(|own| intact[&moment(entry)] < own.count) {
             "Another backup of its group from the same moment is missing or has a flaw"
                 .clone_into(&mut entry.backup.warning);

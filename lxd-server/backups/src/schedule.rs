@@ -119,7 +119,9 @@ impl Schedules {
         }
 
         for key in mem::take(&mut self.queue) {
-            let Some(target) = targets.iter().find(|one| one.id == key.target) else { continue };
+            let Some(target) = targets.iter().find(|target| target.id == key.target) else {
+                continue;
+            };
             let access = Access::of(ctx, target.clone());
             let turn = match Turn::try_take(ctx, &access, key) {
                 Ok(turn) => turn,

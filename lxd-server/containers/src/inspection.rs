@@ -72,7 +72,8 @@ fn add_host_names(container: &Container, interfaces: &mut [Interface]) {
     for device in container.devices().values() {
         if let Device::Nic(nic) = device
             && let Some(end) = nic.host_end()
-            && let Some(interface) = interfaces.iter_mut().find(|one| one.name == nic.name)
+            && let Some(interface) =
+                interfaces.iter_mut().find(|interface| interface.name == nic.name)
         {
             end.clone_into(&mut interface.host_name);
         }

@@ -31,7 +31,8 @@ fn has_addresses(directory: &Path) -> bool {
 
 fn release_addresses(directory: &Path) -> Result<()> {
     let containers = fs::read_dir(directory.parent().ok_or(ErrorKind::NotFound)?)?.flatten();
-    let running = containers.map(|one| one.path()).filter(|one| is_alive(one) == Some(true));
+    let running =
+        containers.map(|container| container.path()).filter(|one| is_alive(one) == Some(true));
     let used = Vec::from_iter(running.flat_map(|one| nics(&one)).flat_map(addresses));
     let mut released = Ok(());
     for nic in nics(directory) {
@@ -69,11 +70,14 @@ fn nics(directory: &Path) -> Vec<Nic> {
 /// Returns the addresses that the host routes to an interface.
 fn addresses(nic: Nic) -> Vec<IpAddr> {
     match nic.link {
-        Link::Ipvlan(link) if link.is_routed => {
-            link.families.into_iter().flat_map(|one| one.addresses).map(|(own, _)| own).collect()
-        }
+        Link::Ipvlan(link) if link.is_routed => link
+            .families
+            .into_iter()
+            .flat_map(|family| family.addresses)
+            .map(|(own, _)| own)
+            .collect(),
         Link::Routed { families, .. } => {
-            families.into_iter().flat_map(|one| one.addresses).collect()
+            families.into_iter().flat_map(|family| family.addresses).collect()
         }
         _ => Vec::new(),
     }

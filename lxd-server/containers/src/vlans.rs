@@ -156,7 +156,10 @@ fn is_vlan(link: &LinkMessage, parent: u32, id: u16) -> bool {
         _ => false,
     };
     link.attributes.contains(&LinkAttribute::Link(parent))
-        && !link.attributes.iter().any(|one| matches!(one, LinkAttribute::LinkNetNsId(_)))
+        && !link
+            .attributes
+            .iter()
+            .any(|attribute| matches!(attribute, LinkAttribute::LinkNetNsId(_)))
         && info(link).iter().any(has_id)
 }
 

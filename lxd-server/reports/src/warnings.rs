@@ -324,7 +324,8 @@ async fn images_without_files(ctx: &Context) -> Vec<Condition> {
 /// Returns a condition for each offline member.
 async fn offline_members(ctx: &Context) -> Vec<Condition> {
     let members = ctx.db.read_local(members::list).await.unwrap_or_default();
-    let offline = members.into_iter().filter(|one| !one.online && one.state == State::Member);
+    let offline =
+        members.into_iter().filter(|member| !member.online && member.state == State::Member);
     let condition = |member: members::Member| {
         let message = match member.heartbeat {
             Some(last) => format!("No heartbeat since {last}"),

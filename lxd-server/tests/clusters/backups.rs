@@ -111,8 +111,9 @@ fn the_history_shows_backups_to_the_users_of_their_project() -> Outcome {
     let sources = |client: &Client| {
         let url = "/1.0/cluster/history?search=backup";
         let changes = client.get(url).unwrap()["changes"].as_array().unwrap().clone();
-        let of_backups = changes.iter().filter(|one| one["action"] == "offsite-backup-failed");
-        BTreeSet::from_iter(of_backups.map(|one| one["source"].as_str().unwrap().to_owned()))
+        let of_backups =
+            changes.iter().filter(|change| change["action"] == "offsite-backup-failed");
+        BTreeSet::from_iter(of_backups.map(|backup| backup["source"].as_str().unwrap().to_owned()))
     };
     one.block_on(one.ctx().tasks.run_once("backups")).unwrap();
 

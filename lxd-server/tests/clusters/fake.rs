@@ -121,7 +121,7 @@ impl Fake {
     /// Returns a running instance as it was started or changed last.
     pub(super) fn instance(&self, name: &str) -> Option<Instance> {
         let state = self.hosts.state();
-        let mut own = state.containers.values().filter(|one| one.host == self.root);
+        let mut own = state.containers.values().filter(|container| container.host == self.root);
         own.find(|one| one.instance.name == name).map(|one| one.instance.clone())
     }
 

@@ -52,7 +52,8 @@ fn leases_and_zones_have_the_gateway_of_each_member() -> Outcome {
         [127, 0, 0, 1].into(),
     );
     let entries = one.block_on(read).unwrap().entries;
-    let entries = Vec::from_iter(entries.iter().map(|one| format!("{} {}", one.name, one.value)));
+    let entries =
+        Vec::from_iter(entries.iter().map(|entry| format!("{} {}", entry.name, entry.value)));
     assert_eq!(entries, ["fan0.gw 240.1.0.1", "fan0.gw 240.2.0.1"]);
     Ok(())
 }

@@ -16,10 +16,10 @@ pub(super) fn entries(client: &Client, search: &str) -> Vec<String> {
     let found = client.without_parameters().get(&format!("/1.0/cluster/history?search={search}"));
     let history: History = serde_json::from_value(found.unwrap()).unwrap();
 
-    let lines = history.changes.into_iter().map(|one| {
-        let who = one.requestor;
+    let lines = history.changes.into_iter().map(|change| {
+        let who = change.requestor;
         let author = if who.identity.is_empty() { who.username } else { who.identity };
-        format!("{author} {} {} [{}] {}", one.action, one.source, one.detail, one.error)
+        format!("{author} {} {} [{}] {}", change.action, change.source, change.detail, change.error)
     });
     lines.map(|line| line.trim().to_owned()).collect()
 }

@@ -128,7 +128,7 @@ fn invalid_targets_are_rejected_without_repeating_their_secrets() -> Outcome {
 fn a_message_outlasts_a_failing_receiver_and_its_leader() -> Outcome {
     let webhook = Webhook::start();
     let mut members = cluster::<3>()?;
-    wait_until_eq(|| members.iter().all(|one| one.ctx().db.status().voters.len() == 3), true);
+    wait_until_eq(|| members.iter().all(|member| member.ctx().db.status().voters.len() == 3), true);
     members.sort_by_cached_key(|member| !member.ctx().db.status().leads());
     let [mut leader, other, _third] = members;
 

@@ -37,7 +37,7 @@ fn of_doctor(client: &Client, command: &str) -> Remedy {
     let find = || {
         let findings: Vec<Finding> =
             serde_json::from_value(client.get(CLUSTER_DOCTOR).ok()?).ok()?;
-        findings.into_iter().flat_map(|one| one.remedies).find(|one| one.command == command)
+        findings.into_iter().flat_map(|finding| finding.remedies).find(|one| one.command == command)
     };
 
     wait_until_eq(|| find().map(|one| one.command), Some(command.to_owned()));

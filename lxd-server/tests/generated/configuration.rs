@@ -90,7 +90,8 @@ fn storage_and_networks() -> Vec<Section> {
         "Set them with `lxc storage create` or `lxc storage set POOL KEY=VALUE`. Keys that begin with `volume.` apply to custom volumes that are created later.",
         pool::COMMON,
     )];
-    sections.extend(drivers.iter().map(|one| of_type("Storage pools", one.name, one.keys)));
+    sections
+        .extend(drivers.iter().map(|driver| of_type("Storage pools", driver.name, driver.keys)));
     sections.extend([
         Section::new(
             "Storage volumes",

@@ -148,7 +148,7 @@ fn an_incident_names_a_new_member_that_is_under_maintenance() {
         let last = Failover { date, from, to: to.to_owned(), ..Failover::default() };
         let one = Protection { location: to.to_owned(), last_failover: Some(last), ..automatic() };
         String::from_iter(
-            incident(&[one], silent(), true).instances.into_iter().map(|one| one.outcome),
+            incident(&[one], silent(), true).instances.into_iter().map(|instance| instance.outcome),
         )
     };
 

@@ -42,7 +42,8 @@ fn a_request_repeated_at_another_member_returns_the_first_response() -> Result<(
             Api::of(&rack.hosts[victim]).get("/1.0")?;
         }
         cluster.daemons.remove(victim).kill()?;
-        let repeats: Vec<_> = requests.iter().map(|one| one.start(&rack.hosts[other])).collect();
+        let repeats: Vec<_> =
+            requests.iter().map(|request| request.start(&rack.hosts[other])).collect();
         let mut outcomes = Vec::new();
         for ((request, first), repeat) in requests.iter().zip(in_progress).zip(repeats) {
             let repeat = block_on(repeat)?.with_context(|| format!("{round}: {request:?}"))?;
@@ -181,7 +182,8 @@ fn writes_are_applied_once_when_the_leader_is_killed() -> Result<()> {
         let before = count(&others[0])?;
         let counters: Vec<_> =
             others.iter().flat_map(|api| [(); 4].map(|()| Counter::start(api))).collect();
-        let done = || counters.iter().map(|one| one.done.load(Ordering::Relaxed)).sum::<u32>();
+        let done =
+            || counters.iter().map(|counter| counter.done.load(Ordering::Relaxed)).sum::<u32>();
         let wait_for = |more: u32| {
             let enough = done() + more;
             let ended = || counters.iter().any(|counter| counter.task.is_finished());

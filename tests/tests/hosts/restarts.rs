@@ -80,7 +80,8 @@ fn voters_hand_their_votes_over_when_they_stop() -> Result<()> {
     let voters = |host: &Host| {
         let members = cluster::members(host)?;
         let votes = |index: &usize| {
-            let member = members.iter().find(|one| one["server_name"] == rack.hosts[*index].name);
+            let member =
+                members.iter().find(|member| member["server_name"] == rack.hosts[*index].name);
             member
                 .and_then(|one| one["roles"].as_array())
                 .is_some_and(|roles| roles.contains(&json!("database")))

@@ -343,7 +343,7 @@ fn mounts(service: &Service) -> impl Iterator<Item = &Mount> {
     service
         .volumes
         .iter()
-        .filter(|mount| !devices.values().any(|one| one.get("path") == Some(&mount.target)))
+        .filter(|mount| !devices.values().any(|device| device.get("path") == Some(&mount.target)))
 }
 
 /// Returns whether a path belongs to the stack instead of the host.

@@ -136,7 +136,7 @@ async fn listed(
         let path = paths::cluster_member_state(name);
         Listed {
             state: if shows("elLMUv") { client.get(&path).await.ok() } else { None },
-            instances: instances.iter().filter(|one| one.location == *name).count(),
+            instances: instances.iter().filter(|instance| instance.location == *name).count(),
             member: member.clone(),
             lag: None,
         }

@@ -29,8 +29,10 @@ pub(super) async fn run(
     }
 
     let mut instances = stack.instances().await?;
-    instances.retain(|one| services.is_empty() || services.iter().any(|name| name == service(one)));
-    let width = instances.iter().map(|one| service(one).len()).max().unwrap_or_default();
+    instances.retain(|instance| {
+        services.is_empty() || services.iter().any(|name| name == service(instance))
+    });
+    let width = instances.iter().map(|instance| service(instance).len()).max().unwrap_or_default();
 
     let mut streams = Vec::new();
     for one in &instances {

@@ -27,8 +27,9 @@ pub(super) fn own_name(stack: &Stack) -> String {
 
 /// Returns the network of the instances, or else the one that would be created for them.
 pub(super) fn of(stack: &Stack, instances: &[InstanceFull]) -> String {
-    let used =
-        instances.iter().find_map(|one| get(one.instance.devices.get(names::NIC)?, "network"));
+    let used = instances
+        .iter()
+        .find_map(|instance| get(instance.instance.devices.get(names::NIC)?, "network"));
     used.map_or_else(|| own_name(stack), str::to_owned)
 }
 
@@ -132,7 +133,8 @@ pub(super) async fn release(
 pub(super) async fn publish(stack: &Stack) -> anyhow::Result<()> {
     let instances = stack.instances().await?;
     let network = of(stack, &instances);
-    let services = || instances.iter().filter(|one| !is_retired(one)).map(|one| &one.instance);
+    let services =
+        || instances.iter().filter(|instance| !is_retired(instance)).map(|one| &one.instance);
     let active = Vec::from_iter(services().map(|one| &one.config));
 
     // A rollback can bring back ports that the daemon is about to convert.

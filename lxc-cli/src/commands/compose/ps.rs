@@ -61,7 +61,8 @@ pub(super) async fn run(
         ports: ports(one, &forwards),
         location: one.instance.location.clone(),
     };
-    let is_clustered = instances.iter().any(|one| member(&one.instance.location).is_some());
+    let is_clustered =
+        instances.iter().any(|instance| member(&instance.instance.location).is_some());
     Ok(ctx.ui.data(
         layout
             .show_if(LOCATION, is_clustered)

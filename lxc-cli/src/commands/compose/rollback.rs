@@ -128,7 +128,7 @@ fn added_since<'a>(
     let Snapshot { name, time, instance } = snapshot;
     let has_it =
         |one: &InstanceFull| one.snapshots.iter().flatten().any(|part| part.created_at == *time);
-    let lacking = Vec::from_iter(instances.iter().filter(|one| !has_it(one)));
+    let lacking = Vec::from_iter(instances.iter().filter(|instance| !has_it(instance)));
 
     let Some(older) = lacking.iter().find(|one| one.instance.created_at < *time) else {
         return Ok(lacking);

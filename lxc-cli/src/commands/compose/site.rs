@@ -56,7 +56,7 @@ impl Found {
     }
 
     pub(super) fn instance(&self, name: &str) -> Option<&InstanceFull> {
-        self.instances.iter().find(|one| one.instance.name == name)
+        self.instances.iter().find(|instance| instance.instance.name == name)
     }
 
     pub(super) fn volume(&self, pool: &str, name: &str) -> Option<&Volume> {
@@ -70,7 +70,7 @@ impl Found {
 
     /// Returns a key that the instances have in common.
     fn key(&self, key: &str) -> Option<&str> {
-        self.instances.iter().find_map(|one| get(&one.instance.config, key))
+        self.instances.iter().find_map(|instance| get(&instance.instance.config, key))
     }
 }
 
@@ -257,7 +257,7 @@ fn prepared_network(stack: &Stack, found: &Found, profile: &Profile) -> Option<S
     let present = found
         .instances
         .iter()
-        .find_map(|one| get(one.instance.devices.get(names::NIC)?, "network"));
+        .find_map(|instance| get(instance.instance.devices.get(names::NIC)?, "network"));
     let of_profile = device::networks(&profile.devices).next().map(|(_, network)| network);
     let network = present.or(of_profile.filter(|_| !stack.owns_project()))?;
     Some(network.to_owned()).filter(|network| *network != own_name(stack))

@@ -86,8 +86,9 @@ impl Members {
             own.insert(key.to_owned(), value.to_owned());
         }
         // The server explains why a witness cannot have keys.
-        let is_witness =
-            |name: &str| members.iter().any(|one| one.server_name == name && one.is_witness());
+        let is_witness = |name: &str| {
+            members.iter().any(|member| member.server_name == name && member.is_witness())
+        };
         all.retain(|name, own| !is_witness(name) || !own.is_empty());
         Ok(all)
     }

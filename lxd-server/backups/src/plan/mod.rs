@@ -47,7 +47,7 @@ pub async fn plan(
 ) -> Result<Plan> {
     let access = Access::open(ctx, target).await?;
     let entries = access.finished(ctx).await?.entries;
-    let mut backups = Vec::from_iter(entries.into_iter().map(|one| one.backup));
+    let mut backups = Vec::from_iter(entries.into_iter().map(|entry| entry.backup));
 
     let mut plan = Plan { notes: Use::Rebuild.omissions().collect(), ..Plan::default() };
     plan.cluster = source::cluster(&backups, cluster, &cluster_id(ctx), &mut plan.notes)?;

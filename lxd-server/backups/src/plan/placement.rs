@@ -138,7 +138,8 @@ fn rename(planner: &mut Planner<'_>, volumes: &mut [Volume<'_>]) {
         let member = if is_everywhere { "" } else { &volume.object.member };
         Object { member: member.to_owned(), name: name.to_owned(), ..volume.object.clone() }.id()
     };
-    let mut reserved = BTreeSet::from_iter(volumes.iter().map(|one| place(one, &one.object.name)));
+    let mut reserved =
+        BTreeSet::from_iter(volumes.iter().map(|volume| place(volume, &volume.object.name)));
     let mut taken = BTreeSet::new();
 
     let mut ordered = Vec::from_iter(volumes);

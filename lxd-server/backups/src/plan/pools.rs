@@ -43,7 +43,8 @@ fn replacement(planner: &Planner<'_>, saved: &Objects) -> Option<String> {
     let changes = present.is_some_and(|profile| existing::is_free_profile(site, profile));
     let profiles = saved.get(&id).filter(|_| changes).into_iter().chain(present);
 
-    let roots = profiles.filter_map(|one| device::get(device::root(&one.devices).ok()?.1, "pool"));
+    let roots =
+        profiles.filter_map(|profile| device::get(device::root(&profile.devices).ok()?.1, "pool"));
     let preferred = roots.filter_map(|name| site.objects.get(&Kind::Pool.id(name)));
 
     let is_usable = |one: &&Object| {

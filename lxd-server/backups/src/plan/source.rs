@@ -43,8 +43,9 @@ pub(super) struct Saved {
 
 impl Database {
     pub(super) fn new(at: Timestamp, objects: Vec<Object>) -> Self {
-        let (rows, others): (Vec<_>, _) =
-            objects.into_iter().partition(|one| matches!(one.kind, Kind::Instance | Kind::Volume));
+        let (rows, others): (Vec<_>, _) = objects
+            .into_iter()
+            .partition(|object| matches!(object.kind, Kind::Instance | Kind::Volume));
         Self { at, rows: rows.into_iter().map(|object| (object.row, object)).collect(), others }
     }
 
@@ -169,7 +170,7 @@ pub(super) fn choose(
     }
 
     // Of several objects with one name, the one that had it last replaces the others.
-    candidates.sort_by_key(|one| one.last.at);
+    candidates.sort_by_key(|candidate| candidate.last.at);
     let mut chosen = BTreeMap::new();
     for one in candidates {
         if let Some(Chosen { backup, last, .. }) = chosen.insert(one.last.object.id(), one) {

@@ -108,7 +108,7 @@ fn locate(planner: &Planner<'_>, data: &Data<'_>, entity: Entity) -> Option<Enti
         EntityType::Identity | EntityType::Image | EntityType::ImageAlias => return None,
         EntityType::Instance => {
             let id = in_project(Kind::Instance);
-            let is_saved = data.instances.iter().any(|one| one.object.id() == id);
+            let is_saved = data.instances.iter().any(|instance| instance.object.id() == id);
             return (is_saved && !planner.left_out.contains(&id)).then_some(entity);
         }
         EntityType::StorageVolume => return locate_volume(planner, data, &entity),
@@ -137,7 +137,7 @@ fn locate_volume(planner: &Planner<'_>, data: &Data<'_>, saved: &Entity) -> Opti
     let Volume { object, sources, .. } = data
         .volumes
         .iter()
-        .find(|one| saved.contains(&entity(&one.former).at(&one.former.member)))?;
+        .find(|volume| saved.contains(&entity(&volume.former).at(&volume.former.member)))?;
     let location = if saved.location.is_empty() { "" } else { &object.member };
     sources.iter().any(is_restored).then(|| entity(object).at(location))
 }

@@ -115,8 +115,10 @@ impl Restore<'_> {
                 return Box::pin(from_backup::create(ctx, self.place, id, &index, files)).await;
             };
 
-            let replaced = attachments.iter().filter_map(|one| match &one.fate {
-                Fate::Replaced(row) => Some((Volume::clone(row), self.files(one.saved.tree()))),
+            let replaced = attachments.iter().filter_map(|attachment| match &attachment.fate {
+                Fate::Replaced(row) => {
+                    Some((Volume::clone(row), self.files(attachment.saved.tree())))
+                }
                 Fate::Created(_) | Fate::Reused | Fate::Shared => None,
             });
             let attached = Vec::from_iter(replaced);

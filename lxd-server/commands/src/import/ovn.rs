@@ -29,7 +29,7 @@ pub(super) fn leftovers(missing: &[Object], all: &[Object]) -> Option<String> {
              -- --if-exists ls-del lxd-net{row}-ls-int"
         )
     }));
-    let names = networks.iter().filter_map(|one| uplink(&one.config));
+    let names = networks.iter().filter_map(|network| uplink(&network.config));
     let ids: BTreeSet<_> = names.map(|name| Kind::Network.id(name)).collect();
     if !ids.is_empty() {
         lines.push(

@@ -105,8 +105,9 @@ async fn networks(
     project: &str,
     may_exist: bool,
 ) -> Result<Vec<Step>> {
-    let mut all =
-        Vec::from_iter(preseed.networks.iter().filter(|one| plan::project_of(one) == project));
+    let mut all = Vec::from_iter(
+        preseed.networks.iter().filter(|network| plan::project_of(network) == project),
+    );
     all.sort_by_key(|network| host::network::capabilities(&network.kind).is_logical);
     let mut steps = Vec::new();
     for network in all {

@@ -28,7 +28,8 @@ pub(super) async fn dump(client: &Client) -> Result<String> {
     let pools: Vec<storage::Pool> = client.get(&recursive(paths::STORAGE_POOLS)).await?;
     let profiles: Vec<profiles::Profile> = client.get(&recursive(paths::PROFILES)).await?;
     let projects: Vec<projects::Project> = client.get(&recursive(paths::PROJECTS)).await?;
-    let mut owners = Vec::from_iter(projects.iter().filter(|one| has(&one.config, NETWORKS)));
+    let mut owners =
+        Vec::from_iter(projects.iter().filter(|project| has(&project.config, NETWORKS)));
     owners.sort_by_key(|owner| owner.name != projects::DEFAULT);
     let mut networks = Vec::new();
     for owner in owners {

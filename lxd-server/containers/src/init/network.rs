@@ -98,7 +98,7 @@ impl Network {
             self.exchange();
             self.apply();
 
-            let unbound = self.interfaces.values().filter(|one| one.applied.is_none());
+            let unbound = self.interfaces.values().filter(|interface| interface.applied.is_none());
             let unbound = Vec::from_iter(unbound.map(|one| one.name.as_str()));
             let is_over = unbound.is_empty() || since_boot() >= deadline;
             if ready.is_some() && is_over {
@@ -110,7 +110,7 @@ impl Network {
                 ready = None;
             }
 
-            let due = self.interfaces.values().map(|one| one.client.due);
+            let due = self.interfaces.values().map(|interface| interface.client.due);
             self.wait(due.chain(ready.as_ref().map(|_| deadline)).min())?;
         }
     }

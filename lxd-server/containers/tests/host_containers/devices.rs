@@ -120,7 +120,8 @@ fn addresses_are_released_once_after_a_killed_monitor() {
         let start_with = |id: &str, addresses: &[&str]| {
             let (container, running) = sandbox.start(id, MAPPED);
             addresses.iter().copied().for_each(answer);
-            let addresses = addresses.iter().map(|one| (one.parse().unwrap(), 32)).collect();
+            let addresses =
+                addresses.iter().map(|address| (address.parse().unwrap(), 32)).collect();
             let families = vec![IpvlanFamily { addresses, gateway: None, table: None }];
             let link =
                 Link::Ipvlan(Ipvlan { parent: "lan0".to_owned(), is_routed: true, families });

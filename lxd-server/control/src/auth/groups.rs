@@ -163,12 +163,12 @@ impl Members {
 
     fn show(&self, tx: &mut Tx<'_>, Group { id, name, description }: Group) -> Result<AuthGroup> {
         let mut shown = AuthGroup { permissions: permissions_of(tx, id)?, ..AuthGroup::default() };
-        for identity in self.identities.iter().filter(|one| one.groups.contains(&name)) {
+        for identity in self.identities.iter().filter(|identity| identity.groups.contains(&name)) {
             let ids = shown.identities.entry(identity.method.name().to_owned()).or_default();
             ids.push(identity.identifier.clone());
         }
 
-        let mapped = self.provider_groups.iter().filter(|one| one.groups.contains(&name));
+        let mapped = self.provider_groups.iter().filter(|group| group.groups.contains(&name));
         shown.identity_provider_groups = mapped.map(|one| one.name.clone()).collect();
         Ok(AuthGroup { name, description, ..shown })
     }

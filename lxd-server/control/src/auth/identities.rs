@@ -178,8 +178,10 @@ impl Credentials {
 
     fn show(&self, who: &Caller, client: &Client) -> Identity {
         let token = self.tokens.iter().find(|token| token.holder == client.holder);
-        let password =
-            self.passwords.iter().find(|one| Grantee::Identity(one.identity) == client.holder);
+        let password = self
+            .passwords
+            .iter()
+            .find(|password| Grantee::Identity(password.identity) == client.holder);
 
         let shown = client.show(who);
         Identity {

@@ -34,7 +34,7 @@ pub async fn preview(
 ) -> Result<Vec<ProtectionLoss>> {
     db.read(|tx| {
         let mut changed = change(tx, who, request)?;
-        changed.instances.retain(|one| one.row.state == State::Ready);
+        changed.instances.retain(|instance| instance.row.state == State::Ready);
         changed.policies.apply(tx, &mut changed.instances)?;
 
         let mut all = of_instances(tx, changed.instances)?;

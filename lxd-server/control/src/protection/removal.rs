@@ -97,7 +97,7 @@ fn require_no_originals(tx: &mut Tx<'_>, member: &Member) -> Result<()> {
     let own = failovers::pending(tx)?.into_iter().filter(|one| one.node == member.id);
     let mut volumes = own.flat_map(|failover| failover.remains);
 
-    if volumes.any(|one| one.original != Original::Redundant && !one.is_deleted) {
+    if volumes.any(|volume| volume.original != Original::Redundant && !volume.is_deleted) {
         return Err(Error::conflict(format_args!(
             "Member \"{}\" keeps original files from before a failover; copy them, and run \"lxc protect discard\"",
             member.name
@@ -207,7 +207,7 @@ fn reject_unrecorded(all: &[String], member: &str) -> Result<()> {
 async fn rescue(ctx: &Context, member: &Member, removal: Removal) -> Result<()> {
     let has_data = |Step { scope, .. }: &Step| {
         scope.is_remote && !removal.is_attended
-            || scope.replicas.iter().any(|one| one.complete().is_some())
+            || scope.replicas.iter().any(|replica| replica.complete().is_some())
     };
 
     let request = Request { extent: Extent::Removal, force: true };
@@ -228,7 +228,8 @@ async fn rescue(ctx: &Context, member: &Member, removal: Removal) -> Result<()> 
 
     let row = &left.scope.instance.row;
     let data = if left.scope.is_remote { "is in a remote pool" } else { "has a replica" };
-    let outcome = outcomes.iter().find(|one| one.project == row.project && one.name == row.name);
+    let outcome =
+        outcomes.iter().find(|outcome| outcome.project == row.project && outcome.name == row.name);
     Err(Error::conflict(format_args!(
         "Instance \"{}\" {data}, but did not fail over: {}. Repair that, or delete the instance with --force",
         row.name,
@@ -238,7 +239,8 @@ async fn rescue(ctx: &Context, member: &Member, removal: Removal) -> Result<()> 
 
 /// Returns an error that names the instances whose start on their new members has failed.
 fn require_started(outcomes: &[PlannedFailover]) -> Result<()> {
-    let failed = outcomes.iter().filter(|one| !one.target.is_empty() && !one.reason.is_empty());
+    let failed =
+        outcomes.iter().filter(|outcome| !outcome.target.is_empty() && !outcome.reason.is_empty());
     let texts = Vec::from_iter(failed.map(|PlannedFailover { name, project, reason, .. }| {
         format!("Instance \"{name}\" of project \"{project}\" stays down: {reason}")
     }));

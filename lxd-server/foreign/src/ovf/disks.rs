@@ -81,7 +81,9 @@ fn capacity(envelope: Node<'_>, disk: Node<'_>) -> Option<u64> {
     let mut number = disk.attribute("capacity")?;
     if let Some(name) = number.strip_prefix("${").and_then(|rest| rest.strip_suffix('}')) {
         let mut properties = xml::all(envelope, "Property");
-        number = properties.find(|one| one.attribute("key") == Some(name))?.attribute("value")?;
+        number = properties
+            .find(|property| property.attribute("key") == Some(name))?
+            .attribute("value")?;
     }
     xml::bytes(number, disk.attribute("capacityAllocationUnits").unwrap_or("byte"))
 }

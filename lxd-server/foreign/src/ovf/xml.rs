@@ -113,7 +113,8 @@ impl<'a> Item<'a> {
 
     fn read(node: Node<'a>) -> Self {
         let fields = node.children().filter(Node::is_element);
-        let fields = fields.filter_map(|one| Some((one.tag_name().name(), one.text()?.trim())));
+        let fields =
+            fields.filter_map(|field| Some((field.tag_name().name(), field.text()?.trim())));
         Self(fields.filter(|(_, text)| !text.is_empty()).collect())
     }
 }

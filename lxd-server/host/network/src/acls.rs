@@ -177,7 +177,7 @@ fn neighbours(name: &str, access: &Access, acls: &[NetworkAcl]) -> Script {
         nft!("icmpv6 type {{ nd-neighbor-solicit, nd-neighbor-advert }} accept"),
     ];
     let denials = enabled(acls).filter(|one| one.denies_neighbours());
-    rules.extend(denials.flat_map(|one| matching(name, one, verdict(&one.rule.action))));
+    rules.extend(denials.flat_map(|denial| matching(name, denial, verdict(&denial.rule.action))));
 
     for (direction, rule) in
         access.defaults().into_iter().filter(|(_, rule)| rule.denies_neighbours)

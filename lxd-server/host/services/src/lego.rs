@@ -168,7 +168,8 @@ impl Order<'_> {
 
     /// Removes the values of the variables, which some providers repeat in their errors.
     fn hide_secrets(&self, log: String) -> String {
-        let mut secrets = Vec::from_iter(self.variables.iter().map(|one| one.value.as_str()));
+        let mut secrets =
+            Vec::from_iter(self.variables.iter().map(|variable| variable.value.as_str()));
         secrets.retain(|secret| secret.len() >= SECRET_MIN);
         // One value can contain another.
         secrets.sort_by_key(|secret| Reverse(secret.len()));

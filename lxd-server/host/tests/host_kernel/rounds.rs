@@ -119,7 +119,7 @@ async fn for_pool(from: Pool, formats: &[Format], test: &impl AsyncFn(&mut Move)
     let id = TemporaryId::new(100);
     let to = twin(&from).await;
 
-    for format in formats.iter().filter(|one| from.driver == "btrfs" || !one.lacks_nested()) {
+    for format in formats.iter().filter(|format| from.driver == "btrfs" || !format.lacks_nested()) {
         let [original, copy] = [&from, &to].map(|pool| claim(pool, &volume("c1")));
         volumes::create_volume(&from, &original, Origin::Empty, id).await.unwrap();
 

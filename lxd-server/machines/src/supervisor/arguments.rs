@@ -240,8 +240,9 @@ mod tests {
         let floating = |hardware: &Hardware| {
             let all = all(hardware, 8, 3);
             let devices = all.windows(2).filter(|pair| pair[0] == "-device").map(|pair| &pair[1]);
-            let drivers =
-                devices.filter(|one| !one.contains("addr=")).flat_map(|one| one.split(',').next());
+            let drivers = devices
+                .filter(|device| !device.contains("addr="))
+                .flat_map(|one| one.split(',').next());
             let on_pci = |one: &&str| ["-pci", "xhci", "vga"].iter().any(|end| one.ends_with(end));
             Vec::from_iter(drivers.filter(on_pci)).join(" ")
         };

@@ -47,11 +47,13 @@ impl Credentials {
                 && !later.fingerprints.contains(&one.fingerprint)
         };
         let mut certificates = certificates::list(tx)?;
-        certificates.retain(|one| one.kind != Kind::Server || is_revoked(one));
+        certificates
+            .retain(|certificate| certificate.kind != Kind::Server || is_revoked(certificate));
 
         // Tokens and passwords never return, so bearer identities and pending ones give no access.
         let mut identities = identities::list(tx)?;
-        identities.retain(|one| one.method != AuthMethod::Bearer && !one.is_pending());
+        identities
+            .retain(|identity| identity.method != AuthMethod::Bearer && !identity.is_pending());
 
         let keys = config::all(tx)?.into_keys().filter(|key| ADMITTING.contains(&key.as_str()));
         let keys = keys.collect();

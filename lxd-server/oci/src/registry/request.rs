@@ -49,7 +49,9 @@ impl Request {
         let mut url = self.url.clone();
         for _ in 0..=REDIRECTS_MAX {
             let mut request = client.referral(self.method.clone(), &url)?;
-            if let Some(found) = authorizations.iter().find(|one| one.applies_to(&url)) {
+            if let Some(found) =
+                authorizations.iter().find(|authorization| authorization.applies_to(&url))
+            {
                 request = request.header(AUTHORIZATION, &found.value);
             }
 

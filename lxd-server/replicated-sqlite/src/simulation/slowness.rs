@@ -96,7 +96,12 @@ impl World {
     /// Returns the number of acknowledged writes.
     fn writes(&self) -> usize {
         use crate::simulation::history::Outcome::Wrote;
-        self.record.open().operations.values().filter(|one| matches!(one.outcome, Wrote(_))).count()
+        self.record
+            .open()
+            .operations
+            .values()
+            .filter(|operation| matches!(operation.outcome, Wrote(_)))
+            .count()
     }
 
     fn check_failover(&mut self) -> Verdict {

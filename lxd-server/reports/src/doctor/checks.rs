@@ -26,8 +26,9 @@ const MEASURED: [Code; 7] = [
 /// Returns all problems, the most important ones first. The effects of an outage are part of its finding.
 pub(super) fn check(facts: &Facts, now: Timestamp) -> Vec<Finding> {
     let majority = member_checks::majority(facts);
-    let outages =
-        Vec::from_iter(facts.members.iter().filter_map(|one| member_checks::outage(facts, one)));
+    let outages = Vec::from_iter(
+        facts.members.iter().filter_map(|member| member_checks::outage(facts, member)),
+    );
     let evacuated = facts.members.iter().filter(|member| member.status == "Evacuated");
     let account = Account {
         protection: facts.protection.iter().collect(),

@@ -51,7 +51,8 @@ impl Windows {
         status: &Status,
         targets: &[Target],
     ) -> Result<()> {
-        let targets = Vec::from_iter(targets.iter().filter(|one| one.kind != Kind::Heartbeat));
+        let targets =
+            Vec::from_iter(targets.iter().filter(|target| target.kind != Kind::Heartbeat));
         self.0.retain(|id, _| targets.iter().any(|target| target.id == *id));
         if targets.is_empty() {
             return Ok(());
@@ -65,7 +66,7 @@ impl Windows {
         for target in targets {
             // The failure of a target could only reach that target after its end.
             let own = paths::of_target(paths::NOTIFICATION_TARGET, &target.name);
-            let open = alerts.iter().filter(|one| one.alert.entity_url != own).collect();
+            let open = alerts.iter().filter(|alert| alert.alert.entity_url != own).collect();
             let seen = Observation { at: Instant::now(), open, is_changing };
 
             let known = ctx.db.read_local(|tx| notifications::announced(tx, target.id)).await?;

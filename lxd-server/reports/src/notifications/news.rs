@@ -53,8 +53,12 @@ pub(super) fn compare(open: &[&Open], filter: &Filter, known: &Alerts, withheld:
         .extend(former.filter(|(key, _)| !keys.contains(*key)).map(|(_, alert)| resolved(alert)));
 
     changes.retain(|alert| !is_redundant(alert, &announced));
-    changes.sort_by_key(|one| {
-        (one.change == Change::Resolved, !one.is(Code::MemberOffline), Reverse(one.severity))
+    changes.sort_by_key(|change| {
+        (
+            change.change == Change::Resolved,
+            !change.is(Code::MemberOffline),
+            Reverse(change.severity),
+        )
     });
     News { changes, announced }
 }

@@ -64,7 +64,7 @@ impl Watch {
         if oldest.is_some_and(|(name, _)| *name == ctx.events.location()) {
             let message = sending::message(ctx, vec![alert(ctx)]);
             let written = ctx.db.write_idempotent(|tx| {
-                let mut receivers = targets.iter().filter(|one| one.kind != Kind::Heartbeat);
+                let mut receivers = targets.iter().filter(|target| target.kind != Kind::Heartbeat);
                 receivers.try_for_each(|target| notifications::enqueue(tx, target.id, &message))
             });
             written.await?;

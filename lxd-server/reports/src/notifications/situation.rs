@@ -54,7 +54,9 @@ impl Situation {
         let members = members::list(tx)?;
 
         let mut losses = Vec::new();
-        for member in members.iter().filter(|one| !one.online && one.state != State::Joining) {
+        for member in
+            members.iter().filter(|member| !member.online && member.state != State::Joining)
+        {
             let is_evacuated =
                 member.state == State::Evacuated && evacuations::mode(tx, member.id)?.is_none();
             let since = member.heartbeat.unwrap_or_default();
@@ -62,7 +64,7 @@ impl Situation {
         }
 
         let mut warnings = warnings::list(tx)?;
-        warnings.retain(|one| one.status != api::Status::Resolved);
+        warnings.retain(|warning| warning.status != api::Status::Resolved);
 
         let selftests = selftests::projects(tx)?;
         let mut protection = protection::after_outages(tx, now)?;
@@ -82,7 +84,7 @@ impl Situation {
         // The warnings about these problems belong to members, so they would end and open again with each move.
         let is_covered =
             |one: &Warning| [Code::MemberOffline, Code::InstanceFailedOver].contains(&one.code());
-        for warning in self.warnings.iter().filter(|one| !is_covered(one)) {
+        for warning in self.warnings.iter().filter(|warning| !is_covered(warning)) {
             let is_muted =
                 warning.status == api::Status::Acknowledged || self.follows_from_loss(warning, now);
             all.push(Open { alert: of_warning(warning), is_muted });
@@ -127,7 +129,8 @@ impl Situation {
             summary: format!("Member {name} is offline"),
             ..account.incident(&outage).into()
         };
-        let has_failovers = alert.instances.iter().any(|one| one.failed_over_to.is_some());
+        let has_failovers =
+            alert.instances.iter().any(|instance| instance.failed_over_to.is_some());
         Open { alert, is_muted: loss.is_evacuated && !has_failovers }
     }
 

@@ -38,7 +38,8 @@ fn findings(tx: &mut Tx<'_>, mut rows: Vec<Instance>, _: MemberId) -> Result<Val
 
 fn condition(instance: &Expanded, networks: &[Object]) -> Option<Condition> {
     let mut addresses = Vec::new();
-    for (name, nic) in networks.iter().flat_map(|one| scoped::interfaces_on(instance, one)) {
+    for (name, nic) in networks.iter().flat_map(|network| scoped::interfaces_on(instance, network))
+    {
         // A filter needs the address even without DHCP.
         if let Some(address) = device::get(nic, "ipv4.address")
             && !Effective::nic(nic).is_on(setting::nic::SECURITY_IPV4_FILTERING)

@@ -159,7 +159,7 @@ impl<K: ObjectKind> Reconciliation<K> {
     /// Applies the stored objects to this host, and reports the failures. Returns whether there were none.
     async fn apply(&mut self, ctx: &Context, objects: &[Object]) -> bool {
         let deleting =
-            || objects.iter().filter(|one| one.state == State::Deleting).cloned().collect();
+            || objects.iter().filter(|object| object.state == State::Deleting).cloned().collect();
         let interrupted = self.interrupted.get_or_insert_with(deleting);
         let lookups = &SharedLookups::default();
         let mut problems = Vec::new();

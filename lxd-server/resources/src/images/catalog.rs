@@ -26,7 +26,7 @@ pub async fn catalog(ctx: &Context, who: &Caller, project: &str, url: &str) -> R
 
     let hosts = ctx.db.read_local(members::without_witnesses).await?;
     let architectures =
-        Vec::from_iter(hosts.iter().filter_map(|one| Architecture::from_id(one.architecture)));
+        Vec::from_iter(hosts.iter().filter_map(|host| Architecture::from_id(host.architecture)));
 
     // Only the newest version of an image has aliases.
     let offered =

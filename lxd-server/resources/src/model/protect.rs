@@ -45,7 +45,7 @@ impl Policies {
         let keys =
             HashMap::from_iter(policies::list(tx)?.into_iter().map(|one| (one.name, one.config)));
         let projects = if keys.is_empty() { Vec::new() } else { project_table::list(tx)? };
-        let restricted = projects.iter().filter(|one| is_restricted(&one.config));
+        let restricted = projects.iter().filter(|project| is_restricted(&project.config));
         let restricted = restricted.map(|one| one.name.clone()).collect();
         let defaults =
             projects.into_iter().filter_map(|mut one| Some((one.name, one.config.remove(POLICY)?)));
@@ -90,7 +90,7 @@ impl Policies {
 
     /// Like [`apply_to_volumes`], with these policies.
     pub fn apply_to_volumes(&self, volumes: &mut [volumes::Volume]) {
-        for one in volumes.iter_mut().filter(|one| one.kind == Kind::Custom) {
+        for one in volumes.iter_mut().filter(|volume| volume.kind == Kind::Custom) {
             self.supply(&one.project, &mut one.config, volume::KEYS);
             if !names::is_of_restore_test(one.id, &one.name) {
                 self.enforce(&self.binding(&one.project, &one.config), &mut one.config);

@@ -116,8 +116,8 @@ impl Publisher {
         differences: &[Difference<Presence>],
     ) -> Result<()> {
         let instances = self.instances.values();
-        let former = differences.iter().filter_map(|one| one.former.as_ref());
-        let present = differences.iter().filter_map(|one| instances.get(&one.id));
+        let former = differences.iter().filter_map(|difference| difference.former.as_ref());
+        let present = differences.iter().filter_map(|difference| instances.get(&difference.id));
         let mut changed = by_network(former.chain(present), shared);
         let mut all = by_network(instances.values(), shared);
 

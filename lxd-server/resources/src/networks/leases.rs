@@ -63,7 +63,7 @@ pub(super) fn gateways(network: &Object) -> Vec<NetworkLease> {
 /// Returns the addresses that the routers of `networks` have on an uplink.
 pub(super) fn routers(networks: &[Object], on: &Object) -> Vec<NetworkLease> {
     let mut leases = Vec::new();
-    for network in networks.iter().filter(|one| uplink(&one.config) == Some(&on.name)) {
+    for network in networks.iter().filter(|network| uplink(&network.config) == Some(&on.name)) {
         let project = Scope::of_key(&network.name);
         leases.extend(router_addresses(network).map(|address| NetworkLease {
             hostname: format!("{}-{}.uplink", project.project(), name_of(&network.name)),

@@ -253,11 +253,13 @@ impl ObjectKind for Networks {
         let Ok(_permit) = gate::enter(ctx).await else { return };
         // Networks may have been deleted or changed in the meantime.
         let mut objects = stored::<Self>(ctx).await;
-        objects.retain(|one| exists_on(one, node) && before.iter().any(|old| old.name == one.name));
-        let objects: Vec<_> = objects.iter().map(|one| HostObject::of(one, node)).collect();
+        objects.retain(|object| {
+            exists_on(object, node) && before.iter().any(|old| old.name == object.name)
+        });
+        let objects: Vec<_> = objects.iter().map(|object| HostObject::of(object, node)).collect();
         let lookups = &Lookups::default();
         for driver in network::DRIVERS {
-            let own = objects.iter().filter(|one| one.kind == driver.name());
+            let own = objects.iter().filter(|object| object.kind == driver.name());
             let planned: Vec<_> = own.map(|one| on_host(ctx, one, lookups)).collect();
             let planned = futures::future::join_all(planned).await;
             let networks: Vec<_> = planned.into_iter().flatten().collect();

@@ -69,7 +69,7 @@ pub(super) fn require_member_keys(kind: &str) -> Result<()> {
 /// Returns the interfaces on managed networks, of all instances that are not being deleted.
 pub fn interfaces(tx: &mut Tx<'_>) -> Result<Vec<Attached>> {
     let networks = NETWORKS.list(tx)?;
-    let networks: HashMap<_, _> = networks.iter().map(|one| (&one.name, one)).collect();
+    let networks: HashMap<_, _> = networks.iter().map(|network| (&network.name, network)).collect();
     let mut rows = instances::in_cluster(tx)?;
     rows.retain(|row| row.state != State::Deleting);
 

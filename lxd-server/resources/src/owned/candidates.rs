@@ -286,7 +286,9 @@ fn missing(
         _ => paths::storage_pool(name),
     };
     let has_warning = |name: &String| !urls.is_empty() && urls.contains(&url_of(name));
-    let missing = absences.iter().filter(|one| one.nodes.contains(&node) || has_warning(&one.name));
+    let missing = absences
+        .iter()
+        .filter(|absence| absence.nodes.contains(&node) || has_warning(&absence.name));
     Ok(missing.map(|one| one.name.clone()).collect())
 }
 

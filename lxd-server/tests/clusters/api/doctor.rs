@@ -16,7 +16,10 @@ async fn a_standalone_server_needs_no_majority() {
     let findings: Vec<Finding> = serde_json::from_value(response.metadata()).unwrap();
 
     // The machine of the test can have warnings, such as a full disk.
-    assert!(findings.iter().all(|one| one.problem.contains("on this server")), "{findings:?}");
+    assert!(
+        findings.iter().all(|finding| finding.problem.contains("on this server")),
+        "{findings:?}"
+    );
     server.stop().await;
 }
 

@@ -51,7 +51,8 @@ fn is_link(table: &str, key: &str) -> bool {
     };
 
     // The pool of a disk in a snapshot is that of its instance or volume.
-    let mut holders = holders.iter().filter(|one| **one != Referrer::Snapshot || key != "pool");
+    let mut holders =
+        holders.iter().filter(|holder| **holder != Referrer::Snapshot || key != "pool");
     holders.all(|holder| LINKS.iter().any(|link| link.holder == *holder && link.field == key))
 }
 

@@ -138,7 +138,8 @@ impl Offer {
                     attached.get(at).zip(self.index.attached.get(at)).ok_or_else(malformed)?
                 }
             };
-            if snapshots.len() > offered.len() || !snapshots.iter().all(|one| offered.contains(one))
+            if snapshots.len() > offered.len()
+                || !snapshots.iter().all(|snapshot| offered.contains(snapshot))
             {
                 return Err(malformed());
             }
@@ -261,9 +262,9 @@ fn has_unique_snapshots(index: &Index) -> bool {
     let mut names = HashSet::new();
     let is_unique = index.config.iter().all(|config| match config.container {
         Some(_) if index.kind != export::CUSTOM => {
-            config.snapshots.iter().all(|one| names.insert(&one.name))
+            config.snapshots.iter().all(|snapshot| names.insert(&snapshot.name))
         }
-        _ => config.volume_snapshots.iter().all(|one| names.insert(&one.name)),
+        _ => config.volume_snapshots.iter().all(|snapshot| names.insert(&snapshot.name)),
     });
     is_unique && index.attached.iter().all(has_unique_snapshots)
 }

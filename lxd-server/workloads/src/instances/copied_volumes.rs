@@ -87,7 +87,7 @@ impl CopiedVolumes {
     /// Lets the copy take its root disk from the same moment as its volumes, and its snapshots refer to these.
     pub(super) async fn adapt(&self, ctx: &Context, original: &mut Original<Saved>) -> Result<()> {
         original.snapshot = original.snapshot.take().or_else(|| self.temporary.clone());
-        original.snapshots.retain(|one| Some(&one.name) != self.temporary.as_ref());
+        original.snapshots.retain(|snapshot| Some(&snapshot.name) != self.temporary.as_ref());
 
         let read = ctx.db.read_local(|tx| {
             let stored: Vec<Snapshot> = snapshots::of_instance(tx, self.original.id)?;

@@ -61,7 +61,7 @@ pub(super) async fn before_start(ctx: &Context, found: Expanded) -> Result<Expan
 
 fn is_outdated(Expanded { row, devices, .. }: &Expanded) -> bool {
     // A published port leads to a NIC.
-    let has_nic = devices.values().any(|one| device::get(one, "type") == Some("nic"));
+    let has_nic = devices.values().any(|device| device::get(device, "type") == Some("nic"));
     has_nic && !stack::converted_ports(&row.config, &row.devices).is_empty()
 }
 

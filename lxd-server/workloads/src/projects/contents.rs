@@ -81,7 +81,8 @@ async fn check(ctx: &Context, Place { project, who }: Place<'_>) -> Result<()> {
         links::apply(tx, Named::in_cluster(Referent::Project, project), Change::Delete)?;
 
         let volumes = tables::volumes::in_project(tx, project)?;
-        let mut owners = BTreeMap::from_iter(volumes.into_iter().map(|one| (one.node, one.member)));
+        let mut owners =
+            BTreeMap::from_iter(volumes.into_iter().map(|volume| (volume.node, volume.member)));
 
         let rows = tables::instances::list(tx, Some(project))?;
         for one in expand::expand_all(tx, rows)? {

@@ -69,7 +69,8 @@ pub(super) async fn unrecorded_for(
 ) -> Result<Option<Label>> {
     let mut pools = available_on_host(ctx).await?;
     pools.retain(|pool| {
-        !pool.capabilities().is_remote || volumes.iter().any(|one| one.pool == pool.name.as_str())
+        !pool.capabilities().is_remote
+            || volumes.iter().any(|volume| volume.pool == pool.name.as_str())
     });
     unrecorded_among(ctx, &pools, id).await
 }

@@ -146,7 +146,7 @@ pub async fn give_up(ctx: &Context) {
 pub fn members(tx: &mut Tx<'_>) -> Result<Vec<MemberId>> {
     let mut all = BTreeSet::from_iter(reports::guarded_members(tx)?);
     let addresses = floating_addresses::list(tx)?;
-    all.extend(addresses.iter().filter(|one| !one.is_kept).map(|one| one.node));
+    all.extend(addresses.iter().filter(|address| !address.is_kept).map(|one| one.node));
     Ok(Vec::from_iter(all))
 }
 

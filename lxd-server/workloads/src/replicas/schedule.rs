@@ -93,7 +93,7 @@ impl Task<Context> for Rounds {
         let scopes = scope::own(ctx).await?;
         let exists = |(id, holder): &Key| {
             let scope = scopes.iter().find(|scope| scope.id() == *id);
-            scope.is_some_and(|scope| scope.replicas.iter().any(|one| one.node == *holder))
+            scope.is_some_and(|scope| scope.replicas.iter().any(|replica| replica.node == *holder))
         };
         // A round is not aborted, because it may have paused its instance. It ends at its next request.
         self.states.retain(|key, state| exists(key) || state.running.is_some());
@@ -230,7 +230,7 @@ async fn reachable<'a>(
     let mut all = Vec::new();
     for group in group::divide(scopes, |scope| scope) {
         let first = group[0];
-        for replica in first.replicas.iter().filter(|one| !first.has_remains_on(one.node)) {
+        for replica in first.replicas.iter().filter(|replica| !first.has_remains_on(replica.node)) {
             let holder = members.iter().find(|member| member.id == replica.node);
             all.extend(holder.map(|holder| (group.clone(), holder.clone())));
         }

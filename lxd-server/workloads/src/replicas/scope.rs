@@ -112,10 +112,11 @@ impl Scope {
 
         let of_volume = |(device, pool, name): (&str, &str, &str)| {
             let mut customs = self.volumes.iter().skip(1);
-            let kind = match customs.find(|one| one.pool == pool && one.name.name == name) {
+            let kind = match customs.find(|custom| custom.pool == pool && custom.name.name == name)
+            {
                 Some(volume) if volume.length.is_some() => return None,
                 Some(_) => "a shared directory",
-                None if self.isos.iter().any(|one| one.pool == pool && one.name == name) => {
+                None if self.isos.iter().any(|iso| iso.pool == pool && iso.name == name) => {
                     return None;
                 }
                 None => "a volume that other instances can use",
@@ -342,7 +343,11 @@ fn read(
         has_replica: replicas.iter().any(|replica| replica.complete().is_some()),
         replicas,
         report: reports::get(tx, *id)?,
-        remains: failovers.iter().filter(|one| one.summary.pending).map(|one| one.node).collect(),
+        remains: failovers
+            .iter()
+            .filter(|failover| failover.summary.pending)
+            .map(|one| one.node)
+            .collect(),
         failovers,
         instance,
     })

@@ -118,7 +118,7 @@ impl AttachedCopy {
             let original = Original::read(ctx, source, self.id, purpose, progress).await?;
             let mut original: Original<SavedVolume> = original.ok_or_else(gone)?;
             original.snapshot.clone_from(&self.snapshot);
-            original.snapshots.retain(|one| Some(&one.name) != self.snapshot.as_ref());
+            original.snapshots.retain(|snapshot| Some(&snapshot.name) != self.snapshot.as_ref());
             Ok(Supplier::Member(Box::new(original)))
         };
         refresh::replace(ctx, who, &copy, self.has_snapshots, Some(source), Box::pin(supplier))

@@ -199,7 +199,7 @@ impl Arriving {
                 original.name
             )));
         }
-        self.original.snapshots.iter().try_for_each(|one| snapshots::insert(tx, one))?;
+        self.original.snapshots.iter().try_for_each(|snapshot| snapshots::insert(tx, snapshot))?;
         links::volumes::follow(tx, original, &self.row)?;
         table::supersede(tx, original.id, self.row.id)?;
         table::set_state(tx, self.row.id, State::Ready)

@@ -91,8 +91,9 @@ pub(crate) fn find_imported(
         };
 
         let original = index.volume_ids.get(saved).copied().map(VolumeId::new);
-        let may_share =
-            volume.is_iso || volume.is_shared || index.shared_disks.iter().any(|one| one == saved);
+        let may_share = volume.is_iso
+            || volume.is_shared
+            || index.shared_disks.iter().any(|disk| disk == saved);
 
         let problem = match identify(tx, &volume, original)? {
             Identity::Different => "is not the original one",

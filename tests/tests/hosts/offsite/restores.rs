@@ -146,7 +146,10 @@ fn restore_instance(scene: &Scene, driver: Driver, other: Driver) -> Result<()> 
     scene.run(1, &format!("lxc backup create offsite {name}"))?;
     scene.wait_inventory(&before)?;
     let backups = scene.backups(1, name)?;
-    ensure!(backups.len() == 2 && backups.iter().all(|one| one["warning"] == ""), "{backups:?}");
+    ensure!(
+        backups.len() == 2 && backups.iter().all(|backup| backup["warning"] == ""),
+        "{backups:?}"
+    );
     let restore = format!("lxc backup restore offsite {name}");
     failure(scene.run(0, &restore), "already exists")?;
 

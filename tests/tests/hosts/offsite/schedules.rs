@@ -214,7 +214,11 @@ fn a_prune_only_deletes_superseded_scheduled_backups_of_this_cluster() -> Result
 
     // Another program and another cluster have written older snapshots.
     let snapshots = scene.repository.snapshots()?;
-    let tags = &snapshots.iter().find(|one| one.id == superseded).context("restic lists it")?.tags;
+    let tags = &snapshots
+        .iter()
+        .find(|snapshot| snapshot.id == superseded)
+        .context("restic lists it")?
+        .tags;
     let foreign = ["backup", "/etc/hostname", "--time", "2001-01-01 00:00:00"];
     scene.repository.restic(&foreign)?;
     let tags = tags.join(",").replace("cluster=", "cluster=0");
@@ -259,7 +263,10 @@ fn expect_backups(scene: &Scene, members: &[usize], writers: &[&str]) -> Result<
     run_due(scene, &members.repeat(2))?;
     let backups = scene.backups(members[0], "web")?;
     let found = Vec::from_iter(backups.iter().filter_map(|backup| backup["location"].as_str()));
-    ensure!(found == writers && backups.iter().all(|one| one["scheduled"] == true), "{backups:?}");
+    ensure!(
+        found == writers && backups.iter().all(|backup| backup["scheduled"] == true),
+        "{backups:?}"
+    );
     Ok(())
 }
 

@@ -86,7 +86,7 @@ pub(super) fn find(
             printed: format!("{}\n{}", one.problem, one.solution),
             remedies: one.remedies,
         });
-        problems.find(|one| one.printed.contains(text)).context(seen)
+        problems.find(|problem| problem.printed.contains(text)).context(seen)
     })
 }
 

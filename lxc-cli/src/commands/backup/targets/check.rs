@@ -27,7 +27,8 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
     let repository = arguments.target.connect(ctx).await?;
     let members = reach(&repository).await?;
     ctx.ui.data(table::render(arguments.output.format, &members, rows)?)?;
-    let failed = Vec::from_iter(members.iter().filter(|one| !one.error.is_empty()).map(member));
+    let failed =
+        Vec::from_iter(members.iter().filter(|member| !member.error.is_empty()).map(member));
     ensure!(failed.is_empty(), "The repository cannot be opened on {}", failed.join(", "));
     if arguments.quick {
         return Ok(());
@@ -42,7 +43,7 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
 pub(super) async fn warn(repository: &Repository) -> anyhow::Result<()> {
     let problems = match reach(repository).await {
         Ok(members) => {
-            let failed = members.iter().filter(|one| !one.error.is_empty());
+            let failed = members.iter().filter(|member| !member.error.is_empty());
             let text = |one| format!("The repository cannot be opened on {}", member(one));
             failed.map(|one| format!("{}: {}", text(one), one.error)).collect()
         }

@@ -150,7 +150,9 @@ impl Replacement<'_> {
 
     async fn move_instances(&self, is_chosen: fn(&Instance) -> bool) -> anyhow::Result<()> {
         let instances = self.instances().await?;
-        for instance in instances.iter().filter(|one| one.location == self.old && is_chosen(one)) {
+        for instance in
+            instances.iter().filter(|instance| instance.location == self.old && is_chosen(instance))
+        {
             let Instance { name, project, .. } = instance;
             self.ctx.ui.note(format_args!("Moving instance {name} of project {project}"))?;
             let request =

@@ -270,7 +270,8 @@ async fn nic(client: &Client, requested: Option<&str>) -> anyhow::Result<Option<
 
     let name = device::get(&device, "network").or(device::get(&device, "parent"));
     let networks: Vec<Network> = client.get(&in_full(paths::NETWORKS)).await?;
-    let network = networks.into_iter().find(|one| one.managed && Some(one.name.as_str()) == name);
+    let network =
+        networks.into_iter().find(|network| network.managed && Some(network.name.as_str()) == name);
 
     let kind = device::get(&device, "nictype").or(network.as_ref().map(|one| one.kind.as_str()));
     match requested {

@@ -107,7 +107,8 @@ fn rows(outcomes: &[Outcome]) -> Rows {
 }
 
 fn row(Group { check, pool, status, details }: Group, outcomes: &[&Outcome]) -> Vec<String> {
-    let mut names = Vec::from_iter(outcomes.iter().filter_map(|one| one.subject.member.as_deref()));
+    let mut names =
+        Vec::from_iter(outcomes.iter().filter_map(|outcome| outcome.subject.member.as_deref()));
     names.sort_unstable();
     names.dedup();
 
@@ -124,7 +125,7 @@ fn row(Group { check, pool, status, details }: Group, outcomes: &[&Outcome]) -> 
         Status::NotApplicable => "N/A",
     };
 
-    let longest = outcomes.iter().map(|one| one.seconds).fold(0.0, f64::max);
+    let longest = outcomes.iter().map(|outcome| outcome.seconds).fold(0.0, f64::max);
     let time = if longest > 0.0 { format!("{longest:.1} s") } else { String::new() };
     vec![<&str>::from(check).to_owned(), pool, members, result.to_owned(), time, details]
 }
@@ -156,7 +157,7 @@ fn wrap(text: &str, width: usize) -> String {
 }
 
 fn summary(report: &Report) -> String {
-    let count = |status| report.checks.iter().filter(|one| one.status == status).count();
+    let count = |status| report.checks.iter().filter(|check| check.status == status).count();
     let verdict = match report.result {
         Verdict::Passed => "passed",
         Verdict::Failed => "failed",

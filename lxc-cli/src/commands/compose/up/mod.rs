@@ -204,7 +204,8 @@ impl Up<'_> {
     /// Lets the member try all rebuilds and the changes that follow them, while the services still run.
     async fn check_rebuilds(&self) -> anyhow::Result<()> {
         let Self { stack, found, plan, .. } = self;
-        let rebuilt = plan.instances.iter().filter(|one| self.change(one) == Change::Rebuild);
+        let rebuilt =
+            plan.instances.iter().filter(|instance| self.change(instance) == Change::Rebuild);
         let rebuilds = Vec::from_iter(rebuilt.filter_map(|planned| {
             let present = found.instance(&planned.name)?.instance.clone();
             Some(PlannedRebuild {

@@ -74,9 +74,9 @@ pub(super) async fn release(stack: &Stack, volume: &Volume) -> anyhow::Result<()
 /// Deletes the copies of files that neither an instance nor a snapshot uses, and names other unused volumes.
 pub(super) async fn prune(stack: &Stack, plan: &Plan) -> anyhow::Result<()> {
     let found = Found::read(stack).await?;
-    let snapshots = found.instances.iter().flat_map(|one| one.snapshots.iter().flatten());
+    let snapshots = found.instances.iter().flat_map(|instance| instance.snapshots.iter().flatten());
     let remembered = Vec::from_iter(
-        snapshots.flat_map(|one| device::volumes(&one.devices)).map(|(.., name)| name),
+        snapshots.flat_map(|snapshot| device::volumes(&snapshot.devices)).map(|(.., name)| name),
     );
 
     for volume in found.own_volumes(stack) {

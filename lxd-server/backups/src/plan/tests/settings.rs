@@ -310,7 +310,9 @@ fn the_networks_of_a_project_never_replace_those_of_default() {
     let reason = "Left out network lxdbr0 in project red: Project red is missing, or does not have its own networks";
     assert!(notes(&plan).iter().any(|note| note == reason), "{:?}", notes(&plan));
     let mut requests = plan.steps.iter().flat_map(|step| &step.requests);
-    assert!(!requests.any(|one| one.url.contains("network") && one.url.contains("red")));
+    assert!(
+        !requests.any(|request| request.url.contains("network") && request.url.contains("red"))
+    );
 }
 
 #[test]

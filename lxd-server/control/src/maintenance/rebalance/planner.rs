@@ -97,7 +97,7 @@ impl Planner {
 
     /// Returns the useful moves of an instance.
     fn useful(&mut self, index: usize, instance: &Instance) -> Vec<Move> {
-        let Some(source) = self.members.iter().position(|one| one.id == instance.node) else {
+        let Some(source) = self.members.iter().position(|member| member.id == instance.node) else {
             return Vec::new();
         };
         let load = self.members[source].instances;

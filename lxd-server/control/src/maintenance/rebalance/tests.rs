@@ -27,7 +27,7 @@ fn plan(policy: Policy, all: &[Instance], pinned: &[usize]) -> RebalancePlan {
         project: String::new(),
         name: "g".to_owned(),
         rule: Rule { policy, scope: Scope::Member, is_strict: true },
-        units: members.iter().map(|one| (one.id, one.name.clone())).collect(),
+        units: members.iter().map(|member| (member.id, member.name.clone())).collect(),
         instances: grouped.map(|one| (one.name.clone(), vec![one.node])).collect(),
     };
 

@@ -261,7 +261,7 @@ impl Salvaged<'_> {
         for snapshot in volume
             .snapshots
             .iter()
-            .filter(|one| has_snapshot(&pool, &volume.name.on_host(), &one.name))
+            .filter(|snapshot| has_snapshot(&pool, &volume.name.on_host(), &snapshot.name))
         {
             sources
                 .push((Source::Snapshot(volume.name.on_host(), snapshot.name.clone()), snapshot));

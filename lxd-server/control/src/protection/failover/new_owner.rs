@@ -133,7 +133,7 @@ impl Takeover {
             ctx.jobs.lock([instance_locks(&ids), replica_locks(&ids, node)].concat()).await;
 
         let steps = async |job: &mut Job| self.activate(ctx, job, &attempts).await;
-        let locks = attempts.iter().flat_map(|one| job_locks(&one.scope, &one.arrival));
+        let locks = attempts.iter().flat_map(|attempt| job_locks(&attempt.scope, &attempt.arrival));
         let locks = Vec::from_iter(locks);
         let failovers = ctx.jobs.run(ctx, "Taking over instance", locks, steps).await?;
 

@@ -32,7 +32,8 @@ impl Task<Context> for DiskFailures {
 
     async fn run(&mut self, ctx: &Context) -> Result<()> {
         let scopes = scope::own(ctx).await?;
-        let failed = scopes.iter().filter(|one| one.needs_guard() && one.has_failed_pool(ctx));
+        let failed =
+            scopes.iter().filter(|scope| scope.needs_guard() && scope.has_failed_pool(ctx));
         let failed = Vec::from_iter(failed.map(|scope| scope.group.first()));
 
         let is_due = |scope: &&Scope| failed.contains(&scope.group.first());

@@ -224,12 +224,13 @@ pub(crate) fn loss_if_off(
 
 /// Returns the failover of an instance to one of the responding `members`, whose order is left open.
 fn step(scope: Scope, members: &[Member], if_tied: IfTied) -> Step {
-    let usable = Vec::from_iter(scope.replicas.iter().filter(|one| scope.usable(one).is_some()));
+    let usable =
+        Vec::from_iter(scope.replicas.iter().filter(|replica| scope.usable(replica).is_some()));
     // Only a forced failover loses writes that a synchronous replica should have.
     let may_lose = !scope.is_synchronous() || if_tied == IfTied::Rescue;
     let allowed = Vec::from_iter(usable.iter().filter(|one| may_lose || scope.has_all_writes(one)));
     let targets = allowed.iter().filter_map(|replica| {
-        let member = members.iter().find(|one| one.id == replica.node && one.online)?;
+        let member = members.iter().find(|member| member.id == replica.node && member.online)?;
         Some(Successor {
             node: member.id,
             name: member.name.clone(),
@@ -258,7 +259,7 @@ fn step(scope: Scope, members: &[Member], if_tied: IfTied) -> Step {
         None => "",
     };
     let reason = reason.to_owned();
-    let owner = members.iter().find(|one| one.id == scope.instance.row.node);
+    let owner = members.iter().find(|member| member.id == scope.instance.row.node);
     Step { silent_since: owner.and_then(Member::silent_since), ..Step::new(scope, targets, reason) }
 }
 

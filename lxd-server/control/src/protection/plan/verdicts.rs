@@ -57,7 +57,8 @@ impl<'a> Outlook<'a> {
         groups: &mut Groups,
     ) -> Self {
         let mut questions = questions(steps, groups);
-        questions.retain(|node, _| members.iter().any(|one| one.id == *node && one.online));
+        questions
+            .retain(|node, _| members.iter().any(|member| member.id == *node && member.online));
         let answers = host_facts::ask_all(ctx, &questions, Transfer::Failover).await;
 
         let free = members.iter().filter_map(|member| {
@@ -154,8 +155,11 @@ impl<'a> Outlook<'a> {
             return Some(Forecast::Impaired(reason("southbound database")));
         }
 
-        let gateways = self.members.iter().filter(|one| one.gateway && one.online);
-        gateways.map(|one| one.id).eq([row.node]).then(|| Forecast::Impaired(reason("gateway")))
+        let gateways = self.members.iter().filter(|member| member.gateway && member.online);
+        gateways
+            .map(|gateway| gateway.id)
+            .eq([row.node])
+            .then(|| Forecast::Impaired(reason("gateway")))
     }
 
     /// Returns the readiness and the problems of a step whose targets are ranked.
@@ -198,7 +202,8 @@ impl<'a> Outlook<'a> {
             _ => Readiness::NotReady,
         };
 
-        let reported = step.targets.iter().filter(|one| one.node == best.node || !one.has_data());
+        let reported =
+            step.targets.iter().filter(|target| target.node == best.node || !target.has_data());
         problems.extend(reported.filter_map(Successor::problem));
         problems.extend(self.misplaced_replicas(scope));
         Verdict { readiness: Some(readiness), problems, unchecked, outage }
@@ -217,7 +222,7 @@ impl<'a> Outlook<'a> {
     /// Returns the reason why the owner cannot serve an instance now.
     fn failure_of_owner(&self, scope: &Scope) -> Option<String> {
         let row = &scope.instance.row;
-        if !self.members.iter().any(|one| one.id == row.node && one.online) {
+        if !self.members.iter().any(|member| member.id == row.node && member.online) {
             return Some(format!("Its member \"{}\" does not respond", row.member));
         }
 

@@ -198,7 +198,9 @@ impl Facts {
 
     fn has_backup_on_server(&self, id: VolumeId) -> bool {
         let is_server = |key: &Key| {
-            self.targets.iter().any(|one| one.id == key.target && !restic::is_directory(&one.url))
+            self.targets
+                .iter()
+                .any(|target| target.id == key.target && !restic::is_directory(&target.url))
         };
 
         let mut records = self.records.get(&Some(id)).into_iter().flatten();
@@ -213,7 +215,7 @@ impl Facts {
         for (key, record) in self.records.get(&None).into_iter().flatten() {
             if record.damage.as_ref().is_some_and(|damage| damage.objects.contains(&id))
                 && let Some(Target { name, .. }) =
-                    self.targets.iter().find(|one| one.id == key.target)
+                    self.targets.iter().find(|target| target.id == key.target)
             {
                 problems.push(format!("Backups in target \"{name}\" are damaged; \"lxc backup list {name}\" marks them"));
             }
@@ -275,7 +277,7 @@ pub(crate) fn of_member(tx: &mut Tx<'_>, node: MemberId) -> Result<Vec<Coverage>
     protect::apply(tx, &mut instances)?;
 
     let volumes = volumes::on_member(tx, node)?;
-    let all = instances.iter().map(|one| facts.instance(one));
+    let all = instances.iter().map(|instance| facts.instance(instance));
     Ok(all.chain(facts.volumes(tx, volumes)?).chain(facts.database()).collect())
 }
 

@@ -39,7 +39,7 @@ impl DryRun {
         let silent = || members.iter().filter(|member| !member.online);
         let has_data = |member: &&Member| {
             scope.has_remains_on(member.id)
-                || scope.replicas.iter().any(|one| one.node == member.id)
+                || scope.replicas.iter().any(|replica| replica.node == member.id)
         };
 
         let mut causes = BTreeMap::new();

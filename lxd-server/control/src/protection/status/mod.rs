@@ -56,7 +56,7 @@ pub async fn list(
             others.extend(facts.database().into_iter().filter(|_| who.sees_everything()));
         }
         let scopes = scope::of(tx, rows)?.into_iter();
-        Ok((Vec::from_iter(scopes.map(|one| (facts.scope(&one), one))), others))
+        Ok((Vec::from_iter(scopes.map(|scope| (facts.scope(&scope), scope))), others))
     });
     let (instances, others) = read.await?;
     let (coverages, scopes): (Vec<_>, Vec<_>) = instances.into_iter().unzip();

@@ -73,7 +73,9 @@ impl View {
         shown.obstacle =
             scope.obstacle.clone().filter(|_| scope.is_protected()).unwrap_or_default();
         shown.last_failover = scope.failovers.last().map(|one| one.summary.clone());
-        shown.replicas.extend(scope.replicas.iter().filter_map(|one| self.replica(scope, one)));
+        shown
+            .replicas
+            .extend(scope.replicas.iter().filter_map(|replica| self.replica(scope, replica)));
         shown.replicas.sort_by(|one, other| one.member.cmp(&other.member));
 
         shown.readiness = verdict.readiness;
@@ -86,7 +88,7 @@ impl View {
             shown.problems.push(text);
         }
 
-        let mut usable = scope.replicas.iter().filter(|one| scope.usable(one).is_some());
+        let mut usable = scope.replicas.iter().filter(|replica| scope.usable(replica).is_some());
         known.is_remote = scope.is_remote && scope.is_protected();
         known.lacks_members = !scope.is_remote
             && (self.members.len() < members::FAILOVER_MIN
@@ -97,7 +99,8 @@ impl View {
 
     /// Adds the lease of an instance's member, after its replicas.
     pub(super) fn add_lease(&self, draft: &mut Draft, scope: &Scope) {
-        if let Some(owner) = self.members.iter().find(|one| one.id == scope.instance.row.node) {
+        if let Some(owner) = self.members.iter().find(|member| member.id == scope.instance.row.node)
+        {
             self.leases.describe(&mut draft.shown, owner, self.now);
             draft.known.has_long_lease = self.leases.is_long(owner.id);
         }

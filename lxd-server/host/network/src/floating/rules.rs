@@ -73,8 +73,10 @@ pub(crate) fn include(traffic: &Traffic, address: IpAddr) -> bool {
 }
 
 fn listeners(traffic: &Traffic) -> impl Iterator<Item = Listener> {
-    let forwards = traffic.forwards.iter().map(|one| (&one.listen_address, &one.config));
-    let balancers = traffic.load_balancers.iter().map(|one| (&one.listen_address, &one.config));
+    let forwards =
+        traffic.forwards.iter().map(|forward| (&forward.listen_address, &forward.config));
+    let balancers =
+        traffic.load_balancers.iter().map(|balancer| (&balancer.listen_address, &balancer.config));
 
     forwards.chain(balancers).filter_map(|(listen, config)| {
         let address = listen.parse().ok()?;

@@ -80,7 +80,8 @@ pub(super) async fn all(
     let links = netlink.links().await.unwrap_or_default();
     let addresses = netlink.addresses().await.unwrap_or_default();
     let name = |index: u32| Some(links.iter().find(|link| link.index == index)?.name.clone());
-    let holder = |own: IpAddr| name(addresses.iter().find(|one| one.net.addr() == own)?.index);
+    let holder =
+        |own: IpAddr| name(addresses.iter().find(|address| address.net.addr() == own)?.index);
     let routing = async |internet: IpAddr, program: &str| {
         let setting = std::fs::read(format!("/proc/sys/net/bridge/bridge-nf-call-{program}"));
         Routing {

@@ -127,7 +127,10 @@ impl Opening<'_> {
             ],
             Self::Port { number, protocol } => vec![format!("-p {protocol} --dport {number}")],
         };
-        conditions.iter().map(|one| format!("{program} -I {chain} {one} -j ACCEPT")).collect()
+        conditions
+            .iter()
+            .map(|condition| format!("{program} -I {chain} {condition} -j ACCEPT"))
+            .collect()
     }
 
     fn nft(&self, chain: &str) -> Vec<String> {

@@ -135,7 +135,9 @@ impl Probe {
         let mut arrivals = self.arrivals.lock();
         let prefix = self.prefix();
 
-        for payload in self.sockets.values().flat_map(|one| std::iter::from_fn(|| one.receive())) {
+        for payload in
+            self.sockets.values().flat_map(|socket| std::iter::from_fn(|| socket.receive()))
+        {
             let Some(content) = payload.strip_prefix(prefix.as_slice()) else { continue };
             let Ok(label) = postcard::from_bytes::<Label>(content) else { continue };
 

@@ -93,7 +93,8 @@ impl Hypervisor {
         let output = qemu.run().await.map_err(|failed| failed.to_string())?;
 
         let answers = Vec::from_iter(output.lines().flat_map(serde_json::from_str::<Value>));
-        let found = answers.iter().find_map(|one| one["return"]["model"]["props"].as_object());
+        let found =
+            answers.iter().find_map(|answer| answer["return"]["model"]["props"].as_object());
         let platform = found.and_then(|properties| {
             let features = properties.iter().filter(|(_, value)| **value == true);
             let vendor = properties.get("vendor").and_then(Value::as_str).unwrap_or_default();

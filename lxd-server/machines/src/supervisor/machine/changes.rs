@@ -118,7 +118,7 @@ impl Machine {
             return Err(Error::other("All PCIe ports are in use; stop the instance first"));
         }
         // A guest from release 0.4 can have other addresses than the layout.
-        if self.devices.values().any(|one| one.address == address) {
+        if self.devices.values().any(|device| device.address == address) {
             return Err(Error::other("Its address is in use; stop the instance first"));
         }
 

@@ -113,7 +113,7 @@ impl Machine {
             }
             kept += 1;
         }
-        Ok(kept != self.devices.values().filter(|one| one.file.is_some()).count())
+        Ok(kept != self.devices.values().filter(|device| device.file.is_some()).count())
     }
 
     /// Begins to write the host's cache of the disks, so that the pause at the end of a move has little to flush.

@@ -277,7 +277,8 @@ impl Assembly<'_> {
         }
 
         let mut inherited = Vec::new();
-        for (name, plugged) in self.devices.iter_mut().filter(|one| controller(one).is_some()) {
+        for (name, plugged) in self.devices.iter_mut().filter(|device| controller(device).is_some())
+        {
             let (Device::Disk(disk), Some(file)) = (plugged.device.clone(), self.files.get(*name))
             else {
                 continue;

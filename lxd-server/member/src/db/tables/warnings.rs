@@ -164,7 +164,7 @@ mod tests {
         let db = testing::database().await;
         let pool = Condition::new(Code::PoolUnavailable, "no disk").about("/1.0/storage-pools/p1");
         let replace = async |uuid: &str, conditions: &[Condition]| {
-            let new = conditions.iter().map(|one| (uuid.to_owned(), one.clone()));
+            let new = conditions.iter().map(|condition| (uuid.to_owned(), condition.clone()));
             let new: Vec<_> = new.collect();
             let work =
                 |tx: &mut Tx<'_>| replace(tx, MemberId::new(7), &new, "2026-12-21T00:00:00Z");

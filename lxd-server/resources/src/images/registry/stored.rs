@@ -119,7 +119,10 @@ fn best(
     matches: impl Fn(&Image) -> bool,
 ) -> Result<Option<Image>> {
     let ranked = of_repository(tx, wanted)?.into_iter().filter(matches).filter_map(|image| {
-        let rank = wanted.architectures.iter().position(|one| one.id() == image.architecture)?;
+        let rank = wanted
+            .architectures
+            .iter()
+            .position(|architecture| architecture.id() == image.architecture)?;
         Some((rank, image))
     });
     Ok(ranked.min_by_key(|(rank, _)| *rank).map(|(_, image)| image))

@@ -96,7 +96,9 @@ async fn check(db: &Database, view: &mut InstanceView<Expanded>) {
     let changed = before.keys().chain(all.keys()).filter(|id| before.get(id) != all.get(id));
     let expected = BTreeMap::from_iter(changed.map(|id| (*id, before.get(id).cloned())));
     assert_eq!(
-        BTreeMap::from_iter(differences.into_iter().map(|one| (one.id, one.former))),
+        BTreeMap::from_iter(
+            differences.into_iter().map(|difference| (difference.id, difference.former))
+        ),
         expected
     );
 }
@@ -148,7 +150,7 @@ async fn a_view_only_reads_the_instances_that_have_changed() {
     let db = database().await;
     let mut read = async || {
         let differences = view.update(&db).await.unwrap();
-        Vec::from_iter(differences.iter().map(|one| one.id.get()))
+        Vec::from_iter(differences.iter().map(|difference| difference.id.get()))
     };
     db.execute("INSERT INTO profiles_devices VALUES (1, 1, 'eth0', 1)").await.unwrap();
 

@@ -66,8 +66,8 @@ pub(super) async fn add_to(
     let own = ctx.listeners.addresses().into_iter().map(|api| (ctx.node.id(), api));
     let others = endpoints.iter().map(|(node, api)| (*node, *api));
     let apis = own.chain(others).map(|(node, api)| (node, "tcp", api));
-    let proxies = instances.values().flat_map(|one| {
-        one.proxies.iter().map(|(protocol, address)| (one.node, *protocol, *address))
+    let proxies = instances.values().flat_map(|instance| {
+        instance.proxies.iter().map(|(protocol, address)| (instance.node, *protocol, *address))
     });
 
     let mut ports = BTreeMap::<_, BTreeSet<u16>>::new();

@@ -58,7 +58,7 @@ pub(super) fn routers(tx: &mut Tx<'_>, node: MemberId) -> Result<Vec<Nic>> {
         let scope = Scope::of_key(&network.name);
         let zone = zones.iter().find(|zone| zone.name == scope.project())?;
         let bridge = uplink(&network.config).filter(|_| ovn::is_logical(&network.kind))?;
-        networks.iter().find(|one| one.name == bridge && is_enclosed(one, node))?;
+        networks.iter().find(|network| network.name == bridge && is_enclosed(network, node))?;
         Some(Nic {
             zone: zone.id,
             bridge: bridge.to_owned(),

@@ -211,7 +211,8 @@ impl Enforcer {
 
         let attached = self.attached.get(&id).into_iter().flatten();
         let all = BTreeSet::from_iter(tenant.ports.iter().chain(attached)).into_iter();
-        let enclosed = all.filter(|port| layout.bridges.iter().any(|one| one.name == port.bridge));
+        let enclosed =
+            all.filter(|port| layout.bridges.iter().any(|bridge| bridge.name == port.bridge));
         Some(OwnerInterfaces {
             nics: tenant.nics.values().cloned().collect(),
             ports: enclosed.map(|port| port_of(tenant, port)).collect(),

@@ -27,8 +27,8 @@ fn read(tx: &mut Tx<'_>) -> Result<Vec<Condition>> {
 
     let mut networks = NETWORKS.list(tx)?;
     // A network with the default has never had a tunnel in cleartext.
-    networks.retain(|one| {
-        encryption::is_enabled(&one.config) && !encryption::is_by_default(&one.config)
+    networks.retain(|network| {
+        encryption::is_enabled(&network.config) && !encryption::is_by_default(&network.config)
     });
     Ok(networks.iter().filter_map(|network| condition(network, &members)).collect())
 }

@@ -52,8 +52,8 @@ pub(in crate::networks) async fn keep_default(
 /// Describes the traffic between members that is not encrypted, although no administrator has chosen that. Needs no quorum.
 pub async fn describe_cleartext(ctx: &Context) -> Result<Option<String>> {
     let mut networks = ctx.db.read_local(|tx| NETWORKS.list(tx)).await?;
-    networks.retain(|one| {
-        !one.state.is_pending() && is_left_in_cleartext(&HostObject::of(one, ctx.node.id()))
+    networks.retain(|network| {
+        !network.state.is_pending() && is_left_in_cleartext(&HostObject::of(network, ctx.node.id()))
     });
     let names = BTreeSet::from_iter(networks.iter().map(|network| network.name.as_str()));
     let Some(first) = names.first().filter(|_| member::is_clustered(ctx)) else { return Ok(None) };

@@ -169,8 +169,9 @@ fn replace(
     expiry: Option<Timestamp>,
 ) -> Result<()> {
     let mut networks = NETWORKS.list(tx)?;
-    networks.retain(|one| {
-        encryption::port(&one.config) == Some(port) && with_keys(one).any(|part| part.node == node)
+    networks.retain(|network| {
+        encryption::port(&network.config) == Some(port)
+            && with_keys(network).any(|part| part.node == node)
     });
     networks.iter().try_for_each(|network| publish(tx, network, node, keys, expiry))
 }

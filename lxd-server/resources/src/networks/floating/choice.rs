@@ -107,7 +107,7 @@ pub(super) async fn best(
     let candidates = members.into_iter().zip(findings).map(|(member, finding)| Candidate {
         finding,
         lacks_target: !preferred.contains(&member.id),
-        load: assignments.iter().filter(|one| one.node == member.id).count(),
+        load: assignments.iter().filter(|assignment| assignment.node == member.id).count(),
         name: if ctx.node.is_clustered() { member.name } else { ctx.host.clone() },
         node: member.id,
     });

@@ -116,11 +116,13 @@ fn all(tx: &mut Tx<'_>) -> Result<Vec<Floating>> {
     }
 
     for network in NETWORKS.list(tx)? {
-        let forwards = forwards.iter().filter(|one| one.network == network.id);
-        all.extend(forwards.filter_map(|one| Floating::of_forward(&network, &one.forward)));
+        let forwards = forwards.iter().filter(|forward| forward.network == network.id);
+        all.extend(forwards.filter_map(|forward| Floating::of_forward(&network, &forward.forward)));
 
-        let balancers = balancers.iter().filter(|one| one.network == network.id);
-        all.extend(balancers.filter_map(|one| Floating::of_balancer(&network, &one.balancer)));
+        let balancers = balancers.iter().filter(|balancer| balancer.network == network.id);
+        all.extend(
+            balancers.filter_map(|balancer| Floating::of_balancer(&network, &balancer.balancer)),
+        );
     }
     Ok(all)
 }

@@ -49,15 +49,18 @@ pub fn free_address(tx: &mut Tx<'_>, network: &Object, family: &str) -> Result<I
     let allowed = allowed.unwrap_or_else(|| routes.clone());
     let networks = uplinks::users(tx, &uplink.name)?;
     let mut taken = Vec::from_iter(claims(tx, &networks)?.iter().map(|claim| claim.subnet));
-    taken.extend(networks.iter().flat_map(|one| router_addresses(&one.config)).map(IpNet::from));
+    taken.extend(
+        networks.iter().flat_map(|network| router_addresses(&network.config)).map(IpNet::from),
+    );
     // A free range begins with its subnet, or after an occupied one.
     let first = routes.iter().chain(&allowed).map(|net| {
         if net.prefix_len() < net.max_prefix_len() { next(net.network()) } else { net.addr() }
     });
     let candidates = first.chain(taken.iter().map(|net| next(net.broadcast())));
     let is_in = |all: &[IpNet], address: &IpAddr| all.iter().any(|net| net.contains(address));
-    let free =
-        candidates.filter(|one| is_in(&routes, one) && is_in(&allowed, one) && !is_in(&taken, one));
+    let free = candidates.filter(|candidate| {
+        is_in(&routes, candidate) && is_in(&allowed, candidate) && !is_in(&taken, candidate)
+    });
     free.min().ok_or_else(missing)
 }
 
@@ -97,7 +100,7 @@ pub(in crate::networks) fn check_uplink(tx: &mut Tx<'_>, network: &Object) -> Re
     }
     for claim in claims(tx, &networks)? {
         claim.check_size(&uplink)?;
-        let mut owner = networks.iter().filter(|one| one.id == claim.network);
+        let mut owner = networks.iter().filter(|network| network.id == claim.network);
         if !owner.any(|one| {
             claim.is_router_of(one) || claim.is_provided(&uplink, &Scope::of_key(&one.name))
         }) {
@@ -118,7 +121,8 @@ fn check_claims(tx: &mut Tx<'_>, network: &Object, mut own: Vec<Claim>) -> Resul
     let scope = Scope::of_key(&network.name);
     let allowed = scoped::allowed_subnets(tx, &scope, &uplink.network.name)?;
     let networks = uplinks::users(tx, &uplink.network.name)?;
-    let routers = Vec::from_iter(networks.iter().flat_map(|one| router_addresses(&one.config)));
+    let routers =
+        Vec::from_iter(networks.iter().flat_map(|network| router_addresses(&network.config)));
     let others = claims(tx, &networks)?;
     for claim @ Claim { subnet, .. } in &own {
         let is_anycast = is_anycast(&uplink.network.config, subnet.addr());
@@ -217,7 +221,7 @@ fn claims(tx: &mut Tx<'_>, networks: &[Object]) -> Result<Vec<Claim>> {
         let listeners =
             forwards.chain(balancers).filter_map(|address| address.parse::<IpAddr>().ok());
         add(listeners.map(IpNet::from).collect(), External::Listener);
-        for one in interfaces.iter().filter(|one| one.network == network.name) {
+        for one in interfaces.iter().filter(|interface| interface.network == network.name) {
             let nic = &one.instance.devices[&one.device];
             let instance = Some(one.instance.row.id);
             let device = one.device.clone();

@@ -23,8 +23,9 @@ pub(super) fn read(tx: &mut Tx<'_>, cluster: &str) -> Result<Topology> {
     let mut topology = empty(tx, cluster)?;
     let mut networks = logical_networks::list(tx)?;
     // A creation that fails on its first host removes the network without a deletion.
-    networks.retain(|one| {
-        one.state != State::Creating || one.parts.iter().any(|part| part.state == State::Created)
+    networks.retain(|network| {
+        network.state != State::Creating
+            || network.parts.iter().any(|part| part.state == State::Created)
     });
     if networks.is_empty() {
         return Ok(topology);
@@ -44,7 +45,7 @@ pub(super) fn read(tx: &mut Tx<'_>, cluster: &str) -> Result<Topology> {
             chassis: gateways.clone(),
             ports: attached.iter().filter_map(|one| port(&network, one, &names)).collect(),
             forwards: forwards::of_logical(tx, network.id)?,
-            load_balancers: balancers.map(|one| one.balancer).collect(),
+            load_balancers: balancers.map(|balancer| balancer.balancer).collect(),
             peers: peers::mutual(tx, &network)?,
             project: Scope::of_key(&network.name).project().to_owned(),
             config: network.config,

@@ -49,7 +49,10 @@ pub async fn join_problems(
             Vec::new()
         }
     };
-    Ok(findings.iter().map(|one| format!("{}. {}", one.problem, one.solution)).collect())
+    Ok(findings
+        .iter()
+        .map(|finding| format!("{}. {}", finding.problem, finding.solution))
+        .collect())
 }
 
 /// Returns the networks with tunnels as this server would have them, except those with conflicts that the join reports.

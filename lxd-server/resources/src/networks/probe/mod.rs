@@ -61,7 +61,9 @@ pub async fn report(ctx: &Context) -> Result<TunnelReport> {
     networks.retain(|network| !network.state.is_pending());
     let has_geneve = networks.iter().any(|network| ovn::is_logical(&network.kind));
     if !has_geneve
-        && !networks.iter().any(|one| steps::has_tunnel(&HostObject::of(one, ctx.node.id())))
+        && !networks
+            .iter()
+            .any(|network| steps::has_tunnel(&HostObject::of(network, ctx.node.id())))
     {
         return Ok(report);
     }

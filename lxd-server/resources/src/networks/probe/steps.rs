@@ -144,8 +144,9 @@ async fn add_ends(ctx: &Context, host: &mut Host, own: Option<IpAddr>) -> Result
     let mut objects = stored::<Networks>(ctx).await;
     let mtus = logical_mtus(&objects, node);
     objects.retain(|object| exists_on(object, node));
-    let networks =
-        Vec::from_iter(objects.iter().map(|one| HostObject::of(one, node)).filter(has_tunnel));
+    let networks = Vec::from_iter(
+        objects.iter().map(|object| HostObject::of(object, node)).filter(has_tunnel),
+    );
 
     host.ends = ends(&networks, own).await?;
     add_geneve(host, mtus).await;
@@ -154,8 +155,9 @@ async fn add_ends(ctx: &Context, host: &mut Host, own: Option<IpAddr>) -> Result
 
 /// Returns the MTUs of the OVN networks by their names.
 fn logical_mtus(networks: &[Object], node: MemberId) -> BTreeMap<String, u32> {
-    let logical =
-        networks.iter().filter(|one| ovn::is_logical(&one.kind) && !one.state.is_pending());
+    let logical = networks
+        .iter()
+        .filter(|network| ovn::is_logical(&network.kind) && !network.state.is_pending());
     logical
         .map(|one| {
             (

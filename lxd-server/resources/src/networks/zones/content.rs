@@ -78,7 +78,7 @@ fn network_entries(
     let gateways =
         leases::gateways(network).into_iter().map(|one| (one.hostname + &suffix, one.address));
     let routers = leases::routers(networks, network).into_iter();
-    let routers = routers.map(|one| (one.hostname, one.address));
+    let routers = routers.map(|router| (router.hostname, router.address));
     for (host, address) in gateways.chain(routers).chain(dns::hosts(network, instances.on(network)))
     {
         let Ok(ip) = address.parse::<IpAddr>() else { continue };

@@ -49,7 +49,8 @@ pub(super) async fn adopt(ctx: &Context, pool: &Pool, survey: &Survey) -> Result
     let node = ctx.node.id();
     let new = new_id();
     let volumes = survey.unknown.iter().filter(|one| one.pool.name == pool.name);
-    let described = volumes.filter_map(|one| one.own_description()?.config.pool.clone()).next();
+    let described =
+        volumes.filter_map(|volume| volume.own_description()?.config.pool.clone()).next();
     let described = described.filter(|described| {
         described.name == name && pool::validate(&pool.driver, &described.config).is_ok()
     });

@@ -152,7 +152,8 @@ impl Survey {
         let root = pool.path();
         let places = places.iter().filter(|place| place.pool == pool.name.as_str());
         let path = |place: &Place| on_host(place.kind, &place.project, &place.name).path(&root);
-        let mut places: HashMap<PathBuf, &Place> = places.map(|one| (path(one), one)).collect();
+        let mut places: HashMap<PathBuf, &Place> =
+            places.map(|place| (path(place), place)).collect();
         for mut found in all {
             let path = found.volume.path(&root);
             let is_taken = self.containers.iter().any(|container| container.volume == path);

@@ -65,7 +65,7 @@ impl<'a> Convoy<'a> {
 
         entries.into_iter().for_each(|entry| ctx.events.record(entry));
         if !group.is_alone() {
-            let names = Vec::from_iter(instances.iter().map(|one| one.row.name.as_str()));
+            let names = Vec::from_iter(instances.iter().map(|instance| instance.row.name.as_str()));
             notes.add(format!(
                 "The whole group \"{}\" has moved: {}",
                 group.name,
@@ -87,7 +87,7 @@ impl<'a> Convoy<'a> {
             return Ok(vec![Leg { instance: request.instance, new: requested.clone() }]);
         }
 
-        let named = instances.iter().find(|one| one.row.id == request.instance);
+        let named = instances.iter().find(|instance| instance.row.id == request.instance);
         let named = &named.ok_or_else(changed)?.row;
         if named.name != requested.name || !requested.keeps_data(&requested.pool) {
             return Err(Error::invalid(format_args!(
@@ -149,7 +149,7 @@ impl<'a> Convoy<'a> {
 
         // Each user of a shared volume has found it.
         for (scope, Leg { new, .. }) in scopes.iter().zip(&mut planned) {
-            new.volumes.retain(|one| scope.volumes.iter().any(|own| own.id == one.original));
+            new.volumes.retain(|volume| scope.volumes.iter().any(|own| own.id == volume.original));
         }
         Ok(planned)
     }
@@ -245,7 +245,7 @@ impl<'a> Convoy<'a> {
         let mut objects = Vec::new();
         for Leg { instance, new } in legs {
             objects.extend([data_lock(instance.volume()), place_lock(*instance)]);
-            objects.extend(new.volumes.iter().map(|one| volume_lock(one.original)));
+            objects.extend(new.volumes.iter().map(|volume| volume_lock(volume.original)));
             if self.request.receiver.is_none() {
                 objects.extend(new.volumes.iter().map(MovingVolume::receiver_lock));
             }

@@ -100,8 +100,8 @@ impl<'a> Holder<'a> {
 
         let suits = |(scope, Leg { new, .. }): (&Scope, &Leg)| {
             let [root, customs @ ..] = &scope.volumes[..] else { return false };
-            let moved = new.volumes.iter().map(|one| one.original);
-            new.keeps_data(&root.pool) && customs.iter().map(|one| one.id).eq(moved)
+            let moved = new.volumes.iter().map(|volume| volume.original);
+            new.keeps_data(&root.pool) && customs.iter().map(|custom| custom.id).eq(moved)
         };
         Ok(scopes.len() == legs.len() && scopes.iter().zip(legs).all(suits))
     }

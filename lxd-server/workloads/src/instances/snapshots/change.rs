@@ -157,7 +157,9 @@ pub(super) async fn delete_expired(ctx: &Context, now: Timestamp) -> Result<()> 
         let instance =
             |snapshot: &Snapshot| all.iter().find(|row| row.id.volume() == snapshot.volume);
         Ok(Vec::from_iter(
-            snapshots.into_iter().filter_map(|one| Some((instance(&one)?.clone(), one.name))),
+            snapshots
+                .into_iter()
+                .filter_map(|snapshot| Some((instance(&snapshot)?.clone(), snapshot.name))),
         ))
     });
     for (row, snapshot) in expired.await? {
@@ -177,7 +179,7 @@ pub(super) async fn delete_surplus(ctx: &Context, instances: &[Expanded]) -> Res
     let of = |tx: &mut Tx<'_>, one: &Expanded| {
         surplus(tx, one.row.id.volume(), &one.config, clock::now())
     };
-    let read = ctx.db.read_local(|tx| instances.iter().map(|one| of(tx, one)).collect());
+    let read = ctx.db.read_local(|tx| instances.iter().map(|instance| of(tx, instance)).collect());
     let all: Vec<_> = read.await?;
     let mut result = Ok(());
     for (Expanded { row, .. }, names) in instances.iter().zip(all) {

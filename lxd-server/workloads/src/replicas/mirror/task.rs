@@ -72,7 +72,7 @@ fn is_bypassed(ctx: &Context, scope: &Scope, replica: &Replica) -> bool {
         return replica
             .volume_ids()
             .iter()
-            .any(|held| scope.volumes.iter().all(|one| one.id != *held));
+            .any(|held| scope.volumes.iter().all(|volume| volume.id != *held));
     }
 
     find(ctx, id).is_none_or(|mirror| mirror.link(replica.node).is_none())

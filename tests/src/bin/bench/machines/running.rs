@@ -191,7 +191,7 @@ impl<'a> Guests<'a> {
     /// Measures the writes with a copy on the host that does not run the guests.
     fn write_mirrored(&mut self, holder: &Host, report: &mut Report) -> Result<()> {
         let first = &self.rack.hosts[0];
-        let is_current = |found: &Protection| found.replicas.iter().any(|one| one.current);
+        let is_current = |found: &Protection| found.replicas.iter().any(|replica| replica.current);
         let _server = mirror(self.rack, holder, &mut self.qemu).context("plain QEMU")?;
         first.lxc(&["config", "set", GUEST, "replicas.count=1", "replicas.mode=synchronous"])?;
         protection::wait(first, GUEST, "a current replica", is_current)?;

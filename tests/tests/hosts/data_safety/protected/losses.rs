@@ -71,7 +71,7 @@ impl Sequence {
     fn follow_loss(&mut self, scene: &Scene, outage: Outage, id: Id) -> Result<()> {
         let at = self.model.place(id);
         let promise = self.promises.remove(&id).context("the status was not read")?;
-        let taken = promise.protection.replicas.iter().filter_map(|one| one.taken_at).min();
+        let taken = promise.protection.replicas.iter().filter_map(|replica| replica.taken_at).min();
         self.note(&format!("# the status was {}", promise.output));
 
         if !promise.is_fine && outage.cause != Cause::Removal {

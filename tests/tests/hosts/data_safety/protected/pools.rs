@@ -62,7 +62,9 @@ pub(super) fn volumes(
 ) -> Result<BTreeMap<PathBuf, Marker>> {
     let list = |folder: &str| {
         let mut paths = entries(&directory(pool).join(folder));
-        paths.retain(|path| projects.iter().any(|one| name(path).starts_with(&format!("{one}_"))));
+        paths.retain(|path| {
+            projects.iter().any(|project| name(path).starts_with(&format!("{project}_")))
+        });
         paths
     };
 

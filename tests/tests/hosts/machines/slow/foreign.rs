@@ -49,7 +49,7 @@ fn a_guest_without_virtio_is_imported_moves_fails_over_and_is_restored() -> Resu
 
     observer.lxc(&["config", "set", "old", "replicas.count=1", "replicas.mode=synchronous"])?;
     protection::wait_guarded(observer, "old")?;
-    let is_current = |found: &Protection| found.replicas.iter().any(|one| one.current);
+    let is_current = |found: &Protection| found.replicas.iter().any(|replica| replica.current);
     let holder = protection::wait(observer, "old", "a current replica", is_current)?
         .replicas
         .remove(0)

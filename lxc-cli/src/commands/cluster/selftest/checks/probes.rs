@@ -41,10 +41,10 @@ impl<'a> Endpoint<'a> {
 
         let configured = wait::until(ADDRESS_LIMIT, async || {
             let interfaces = guest.state().await?.network.unwrap_or_default();
-            let interface = interfaces.values().find(|one| Some(&one.hwaddr) == hwaddr);
+            let interface = interfaces.values().find(|interface| Some(&interface.hwaddr) == hwaddr);
             let interface = interface.context("The instance has no network interface")?;
 
-            let global = interface.addresses.iter().filter(|one| one.scope == "global");
+            let global = interface.addresses.iter().filter(|address| address.scope == "global");
             let mut addresses = global.filter_map(|one| one.address.parse::<IpAddr>().ok());
             let address = addresses.find(|address| Family::of(*address) == family);
             let address = address

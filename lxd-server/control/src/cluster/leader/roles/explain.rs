@@ -64,7 +64,7 @@ fn successor(view: &View, member: &MemberView) -> Option<String> {
 
 fn standby(view: &View, member: &MemberView) -> Option<String> {
     let limit = view.standbys_max;
-    let is_full = view.members.iter().filter(|one| one.standby).count() >= limit;
+    let is_full = view.members.iter().filter(|member| member.standby).count() >= limit;
     match member.standby {
         true => Some(format!("Stands by: cluster.max_standby is {limit}.")),
         false => {

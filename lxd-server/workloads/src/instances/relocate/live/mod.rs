@@ -105,7 +105,7 @@ pub(super) async fn await_resync(ctx: &Context, id: InstanceId, progress: &Progr
     let is_pending = |tx: &mut Tx<'_>| {
         let scope = scope::by_id(tx, id)?;
         let is_guarded = scope.report.is_some_and(|report| report.is_guarded);
-        let is_protected = scope.replicas.iter().any(|one| scope.has_all_writes(one))
+        let is_protected = scope.replicas.iter().any(|replica| scope.has_all_writes(replica))
             && (is_guarded || !scope.needs_guard());
         Ok(scope.is_synchronous() && !is_protected)
     };

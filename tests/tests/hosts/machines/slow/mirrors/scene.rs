@@ -173,8 +173,9 @@ impl Scene {
     }
 
     pub(super) fn wait_until_current(&self) -> Result<()> {
-        let is_current =
-            |found: &Protection| found.guarded && found.replicas.iter().any(|one| one.current);
+        let is_current = |found: &Protection| {
+            found.guarded && found.replicas.iter().any(|replica| replica.current)
+        };
         protection::wait(self.observer(), "v", "a current replica", is_current).map(drop)
     }
 
@@ -201,7 +202,7 @@ impl Scene {
         self.wait_for_writes()?;
 
         let found = Protection::of(self.observer(), "v")?;
-        ensure!(found.replicas.iter().all(|one| !one.current), "{found:?}");
+        ensure!(found.replicas.iter().all(|replica| !replica.current), "{found:?}");
         Ok(())
     }
 
