@@ -1,8 +1,9 @@
 import { expect } from "@playwright/test";
-import { begin, button, fill, inspect, sh, test, visit } from "../support";
+import { addKey, begin, button, fill, inspect, sh, test, visit } from "../support";
 
 test.afterEach(() => {
   sh("for name in $(lxc list mixed- -f csv -c n); do lxc delete -f $name; done");
+  sh("lxc profile delete mixed || true");
 });
 
 test("each selected instance has a result, which a reload keeps", async ({ page }) => {
@@ -55,4 +56,22 @@ test("the error of a device appears at its option, or else at the device", async
   await button(page, "Save").click();
   await expect(disk.getByRole("alert")).toContainText("Storage volume not found");
   await expect(page.getByRole("alert")).toHaveCount(1);
+});
+
+test("a profile with a missing pool or a negative limit is rejected at the field", async ({
+  page,
+}) => {
+  sh("lxc profile create mixed; lxc profile device add mixed root disk pool=local path=/");
+  await visit(page, "profiles/mixed");
+  const invalid = page.locator("[aria-invalid=true]");
+
+  await addKey(page, "limits.processes", "-5");
+  await button(page, "Save").click();
+  await expect(invalid).toHaveAccessibleName("limits.processes");
+
+  await fill(page, { "limits.processes": "5", pool: "nope" });
+  await button(page, "Save").click();
+  await expect(invalid).toHaveAccessibleName("pool");
+  await expect(invalid).toHaveAccessibleDescription(/does not exist/);
+  expect(sh("lxc profile show mixed")).not.toMatch(/nope|limits/);
 });
