@@ -168,6 +168,15 @@ fn a_project_keeps_its_short_names_and_aliases_when_it_shares_its_bridge() -> Re
     let renew = format!("lxc exec web --project shop -- sh -c '{renew}'");
     wait_until("the search domain follows", LIMIT, || near.sh(&renew).ok())?;
 
+    // dnsmasq reloads its files when an instance that has had a lease is gone.
+    near.sh("lxc launch demo:busybox other --project shop --target node1")?;
+    let lease = "lxc exec other --project shop -- grep -x 'search shop.test' /etc/resolv.conf";
+    wait_until("the other instance has a lease", LIMIT, || near.sh(lease).ok())?;
+    let server = "cat /run/lxd/networks/shop/dnsmasq.pid";
+    let former = near.sh(server)?;
+    near.sh(&format!("lxc delete --force other --project shop; {renew}"))?;
+    ensure!(near.sh(server)? == former, "dnsmasq has crashed");
+
     near.sh("lxc network create silent dns.mode=none
         lxc config device add db a nic network=silent dns.aliases=x 2>&1 | grep dns.mode=managed
         lxc config device add db a nic nictype=bridged parent=shop dns.aliases=x 2>&1 |

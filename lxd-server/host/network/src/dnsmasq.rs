@@ -13,7 +13,7 @@ use tokio::task::JoinHandle;
 use tokio::time::{self, Instant};
 use tokio_util::sync::CancellationToken;
 
-use super::dnsmasq_syntax::args;
+use super::dnsmasq_syntax::{args, tag_lines};
 use super::plan::Plan;
 use super::{Error, bridge, leases, names, search};
 use host_system::programs::Program;
@@ -169,6 +169,9 @@ fn write_files(plan: &Plan) -> Result<(), Error> {
     for directory in [leases::DIRECTORY, names::DIRECTORY, search::DIRECTORY] {
         bridge::ensure_dir(&plan.dir.join(directory), 0o755)?;
     }
+
+    let path = plan.dir.join(search::TAGS);
+    fs::write(&path, tag_lines()).map_err(Error::host("write", &path))?;
 
     let path = plan.conf_file();
     let mut raw = plan.raw_dnsmasq.clone();

@@ -47,19 +47,32 @@ pub(super) fn lease_line(lease: &Lease) -> String {
         true => format!(",{name}."),
         false => format!(",{name}"),
     });
-    let tag = lease.search.iter().map(|search| format!(",set:project-{}", search.project));
-    format!("{hwaddr}{}\n", tag.chain(addresses).chain(name).collect::<String>())
+    format!("{hwaddr}{}\n", addresses.chain(name).collect::<String>())
 }
 
-/// Returns the lines for `--dhcp-optsdir` of a project. They take precedence over the options of the network.
-pub(super) fn search_lines(Search { project, parent, others }: &Search) -> String {
+/// Returns the lines for `--dhcp-optsdir` of a network interface. They take precedence over the options of the network.
+pub(super) fn search_lines(lease: &Lease) -> String {
+    let Some(Search { project, parent, others }) = &lease.search else { return String::new() };
     let own = format!("{project}.{parent}");
     let all = format!("{own},{}", Vec::from_iter(others.iter().map(Word::to_string)).join(","));
 
+    let bytes = lease.hwaddr.iter().enumerate();
+    let tags =
+        String::from_iter(bytes.map(|(position, byte)| format!("tag:{},", tag(position, *byte))));
+
     // Some clients only know the first option.
-    [("option:domain-name", &own), ("option:domain-search", &all), ("option6:domain-search", &all)]
-        .map(|(option, value)| format!("tag:project-{project},{option},{value}\n"))
-        .concat()
+    format!("{tags}option:domain-name,{own}\n{tags}option:domain-search,{all}\n")
+}
+
+/// Returns the configuration that gives each client a tag for each byte of its MAC address.
+///
+/// A line for `--dhcp-hostsdir` could set a tag too, but dnsmasq 2.90 then crashes at the next reload.
+pub(super) fn tag_lines() -> String {
+    let line = |position: usize, byte: u8| {
+        let pattern = format!("{}{byte:02x}{}", "*:".repeat(position), ":*".repeat(5 - position));
+        format!("dhcp-mac=set:{},{pattern}\n", tag(position, byte))
+    };
+    (0..6).flat_map(|position| (0..=u8::MAX).map(move |byte| line(position, byte))).collect()
 }
 
 /// Returns lines as in hosts(5), for `--hostsdir`.
@@ -109,8 +122,12 @@ pub(super) fn args(plan: &Plan, group: Option<&str>) -> Vec<String> {
     args
 }
 
-/// Returns the options for the lease file and for the directory with static leases of instances.
-fn lease_args(plan: &Plan) -> [String; 5] {
+fn tag(position: usize, byte: u8) -> String {
+    format!("mac{position}-{byte:02x}")
+}
+
+/// Returns the options for the lease file, and for the static leases and the search domains of instances.
+fn lease_args(plan: &Plan) -> [String; 6] {
     let file = |name: &str| plan.dir.join(name).display().to_string();
     [
         "--dhcp-no-override".to_owned(),
@@ -119,6 +136,7 @@ fn lease_args(plan: &Plan) -> [String; 5] {
         // LXD uses --dhcp-hostsfile, but only in this directory dnsmasq detects new files.
         format!("--dhcp-hostsdir={}", file(leases::DIRECTORY)),
         format!("--dhcp-optsdir={}", file(search::DIRECTORY)),
+        format!("--conf-file={}", file(search::TAGS)),
     ]
 }
 
@@ -198,7 +216,8 @@ mod tests {
     const LEASES: &str = "--dhcp-no-override --dhcp-authoritative \
                           --dhcp-leasefile=/lxd/networks/br0/dnsmasq.leases \
                           --dhcp-hostsdir=/lxd/networks/br0/dnsmasq.hosts \
-                          --dhcp-optsdir=/lxd/networks/br0/dnsmasq.options";
+                          --dhcp-optsdir=/lxd/networks/br0/dnsmasq.options \
+                          --conf-file=/lxd/networks/br0/dnsmasq.tags";
     const NAMES: &str = "-s lxd --interface-name _gateway.lxd,br0 -S /lxd/ \
                          --hostsdir=/lxd/networks/br0/dnsmasq.records";
 

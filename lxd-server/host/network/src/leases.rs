@@ -10,10 +10,10 @@ use base::id::InstanceId;
 use rustix::process::{Pid, Signal, kill_process};
 use shared_api::name::NetworkName;
 
-use super::dnsmasq_syntax::lease_line;
+use super::dnsmasq_syntax::{lease_line, search_lines};
 use super::plan::CONF_FILE;
 use super::release::release;
-use super::{Error, Search, Word, orphan};
+use super::{Error, Search, Word, orphan, search};
 use host_system::path::Directory;
 
 /// The directory of a network with these files.
@@ -37,36 +37,80 @@ pub struct Lease {
     pub search: Option<Search>,
 }
 
+/// The contents of the files of a lease. An empty one does not exist.
+#[derive(PartialEq, Eq)]
+struct Files {
+    /// The directory of its network.
+    network: PathBuf,
+    name: String,
+    line: String,
+    options: String,
+}
+
 /// Replaces the leases of an instance. `root` is the daemon's directory.
 pub fn set_leases(root: &Path, instance: InstanceId, leases: &[Lease]) -> Result<(), Error> {
     let networks = root.join("networks");
-    let mut wanted: Vec<(PathBuf, String)> = Vec::new();
-    for lease in leases {
-        let network = networks.join(lease.network.as_str());
-        lease.search.iter().try_for_each(|search| search.write(&network))?;
+    let mut wanted = Vec::from_iter(leases.iter().map(|lease| Files {
+        network: networks.join(lease.network.as_str()),
+        name: format!("{instance}.{}", lease.device),
+        line: lease_line(lease),
+        options: search_lines(lease),
+    }));
+    wanted.retain(|files| files.network.join(DIRECTORY).is_dir());
 
-        let directory = network.join(DIRECTORY);
-        if directory.is_dir() {
-            let path = directory.entry(&format!("{instance}.{}", lease.device));
-            wanted.push((path, lease_line(lease)));
-        }
-    }
     let prefix = format!("{instance}.");
     for network in fs::read_dir(&networks).map_err(Error::host("read", &networks))?.flatten() {
-        let files = fs::read_dir(network.path().join(DIRECTORY)).into_iter().flatten().flatten();
-        let mut is_outdated = false;
-        for file in files.filter(|file| file.file_name().to_string_lossy().starts_with(&prefix)) {
-            let path = file.path();
-            let present = fs::read_to_string(&path).unwrap_or_default();
-            if wanted.iter().any(|lease| lease.0 == path && lease.1 == present) {
-                continue;
+        let network = network.path();
+        let entries = fs::read_dir(network.join(DIRECTORY)).into_iter().flatten().flatten();
+        let names = entries.filter_map(|entry| entry.file_name().into_string().ok());
+        let present =
+            names.filter(|name| name.starts_with(&prefix)).map(|name| Files::read(&network, name));
+        let outdated = Vec::from_iter(present.filter(|files| !wanted.contains(files)));
+
+        for files in &outdated {
+            let hwaddr = files.line.trim_end().split(',').next().unwrap_or_default();
+            let mut here = wanted.iter().filter(|other| other.network == network);
+            if here.all(|other| !other.line.starts_with(hwaddr)) {
+                release(&network, hwaddr);
             }
-            is_outdated = true;
-            let hwaddr = present.trim_end().split(',').next().unwrap_or_default();
-            let mut here = wanted.iter().filter(|(path, _)| path.starts_with(network.path()));
-            if here.all(|(_, line)| !line.starts_with(hwaddr)) {
-                release(&network.path(), hwaddr);
+            files.delete()?;
+        }
+        if !outdated.is_empty() {
+            reload(&network);
+        }
+    }
+    wanted.iter().try_for_each(Files::write)
+}
+
+/// Deletes the leases of an instance in all networks.
+pub fn remove_leases(root: &Path, instance: InstanceId) -> Result<(), Error> {
+    set_leases(root, instance, &[])
+}
+
+impl Files {
+    fn read(network: &Path, name: String) -> Self {
+        let [options, line] = [search::DIRECTORY, DIRECTORY].map(|directory| {
+            fs::read_to_string(network.join(directory).entry(&name)).unwrap_or_default()
+        });
+        Self { network: network.to_owned(), name, line, options }
+    }
+
+    /// Writes the missing files.
+    fn write(&self) -> Result<(), Error> {
+        for (directory, text) in [(DIRECTORY, &self.line), (search::DIRECTORY, &self.options)] {
+            let directory = self.network.join(directory);
+            let path = directory.entry(&self.name);
+            if !text.is_empty() && directory.is_dir() && !path.exists() {
+                fs::write(&path, text).map_err(Error::host("write", &path))?;
             }
+        }
+        Ok(())
+    }
+
+    /// Deletes the options first, because they are only found through the other file.
+    fn delete(&self) -> Result<(), Error> {
+        for directory in [search::DIRECTORY, DIRECTORY] {
+            let path = self.network.join(directory).entry(&self.name);
             match fs::remove_file(&path) {
                 Err(error) if error.kind() != ErrorKind::NotFound => {
                     return Err(Error::host("delete", &path)(error));
@@ -74,19 +118,8 @@ pub fn set_leases(root: &Path, instance: InstanceId, leases: &[Lease]) -> Result
                 _ => {}
             }
         }
-        if is_outdated {
-            reload(&network.path());
-        }
+        Ok(())
     }
-    for (path, text) in wanted.iter().filter(|(path, _)| !path.exists()) {
-        fs::write(path, text).map_err(Error::host("write", path))?;
-    }
-    Ok(())
-}
-
-/// Deletes the leases of an instance in all networks.
-pub fn remove_leases(root: &Path, instance: InstanceId) -> Result<(), Error> {
-    set_leases(root, instance, &[])
 }
 
 /// Makes the dnsmasq of a network read its directories again and forget deleted files, if it is running.
