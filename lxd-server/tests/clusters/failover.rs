@@ -85,17 +85,15 @@ fn a_replica_starts_and_the_former_owner_delivers_its_newer_data() -> Outcome {
 
 #[test]
 fn the_instance_has_the_named_snapshot_if_only_its_volume_had_newer_data() -> Outcome {
-    let [mut one, two, _three] = cluster()?;
-    launch_with_volume(&one, "node1", replicated(1, "manual"))?;
+    let [one, two, _three] = cluster()?;
+    changed_points::replicate_web(&one, 1, "manual")?;
+    // A description that follows the last round would count as newer data.
     wait_until_eq(|| one.path("local/containers/web/backup.yaml").exists(), true);
-    one.write(ROOT, "old");
     replicate(&one);
+    let _held = hold_rounds(&one, MemberId::new(2));
     one.write(FILES, "new");
-    one.power_off();
 
-    wait_for_plan(&two, "node1", &[true]);
-    two.post(FAILOVER, json!({"member": "node1", "force": true}))?;
-    one.start();
+    two.post(FAILOVER, json!({"instance": "web", "force": true}))?;
     let lost = wait_until_delivered(&two);
 
     attached_snapshots::restore_all(&two, WEB, &lost)?;

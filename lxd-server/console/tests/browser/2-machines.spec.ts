@@ -75,7 +75,7 @@ test("cloud-init installs the SSH key and applies the data of the launch form", 
   });
   await submit(dialog);
 
-  await expect.poll(() => guest("cat /home/ann/.ssh/authorized_keys"), SLOW).toBe(key);
-  expect(guest("stat -c %U:%a /home/ann/.ssh/authorized_keys")).toBe("ann:600");
+  await expect.poll(() => guest("cat ~ann/.ssh/authorized_keys"), SLOW).toBe(key);
+  expect(guest("stat -c %U:%a ~ann/.ssh/authorized_keys")).toBe("ann:600");
   expect(guest("cat /greeting")).toBe("hello");
 });

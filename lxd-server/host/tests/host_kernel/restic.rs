@@ -165,12 +165,12 @@ fn flags_that_a_pool_cannot_store_are_losses() {
         let root = fill(&pool, &original, "touch plain skipped; chattr +d skipped").await;
         let id = store(&repository, &[tree("volume", root)], None).await.unwrap().id;
 
-        let path = pool.path();
-        sh(&format!("cd {0}; mount -t ramfs none {0}; cp -a . {0}", path.display()));
+        let replace = r#"cd "$0"; mount -t ramfs none "$0"; cp -a . "$0""#;
+        run("sh", &["-euc", replace, &pool.path().display().to_string()]);
         let saved = Saved { repository, id, tree: "volume".into(), disk_bytes: None };
         let restored = restore(&saved, &pool, &copy, Quota::default()).await.unwrap();
 
-        assert_eq!(restored.losses, ["The storage pool cannot store the flags of \"./skipped\""]);
+        assert_eq!(restored.losses, ["The storage pool cannot store the flags of \"skipped\""]);
     });
 }
 
