@@ -324,7 +324,6 @@ fn processes(value: &str) -> Checked {
 }
 
 fn seconds(value: &str) -> Checked {
-    integer(value)?;
     ensure(!is_negative(value), || "The number of seconds cannot be negative".to_owned())
 }
 

@@ -17,6 +17,7 @@ fn values_that_prevent_a_start_or_a_snapshot_are_rejected() {
     for (key, value, problem) in [
         ("boot.autostart.delay", "0", ""),
         ("boot.autostart.delay", "-5", "cannot be negative"),
+        ("boot.host_shutdown_timeout", "5m", ""),
         ("boot.host_shutdown_timeout", "-1", "cannot be negative"),
         ("environment.A", "b \"c\" #d", ""),
         ("environment.A", "b\nlxc.a = b", "line breaks"),

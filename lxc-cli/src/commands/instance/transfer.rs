@@ -133,7 +133,7 @@ impl Transfer<'_> {
         start_protection::check_restart(&found.expanded_config)?;
         self.require_vacant().await?;
 
-        // The API also accepts a negative timeout.
+        // LXD also accepts a negative timeout.
         let config = Effective::instance(&found.expanded_config);
         let key = setting::instance::BOOT_HOST_SHUTDOWN_TIMEOUT;
         let timeout = config.get(key.name).parse().or_else(|_| config.parsed(key).try_into())?;
