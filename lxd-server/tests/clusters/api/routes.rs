@@ -38,7 +38,10 @@ fn families_of_paths_have_the_same_declarations() {
         // A move can be a failover, which the owner takes no part in.
         let is_move = route == format!("POST {}", shared_api::paths::INSTANCE);
         assert!(!is_move || matches!(rule.owner, Owner::ChosenBy(_)), "{route}");
-        let is_instance = is_below(&["instances/{name}"]) && !works_offline && !is_move;
+        // Any member merges the usage, also while the owner is down.
+        let is_usage = path == "instances/{name}/usage";
+        let is_instance =
+            is_below(&["instances/{name}"]) && !works_offline && !is_move && !is_usage;
         assert_eq!(matches!(rule.owner, Owner::Instance), is_instance, "{route}");
         assert!(!rule.is_shared || route.starts_with("GET"), "{route}");
     }
