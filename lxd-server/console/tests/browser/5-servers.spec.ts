@@ -209,9 +209,11 @@ test("single sign-on is set up, and logs in with the rights of a mapped group", 
     sh("lxc profile delete signed-on");
     expect(user.url()).not.toContain("#");
 
+    const sessions = (): string => sh("lxc auth oidc-session list -f csv");
+    expect(sessions()).toContain("ops@example.com");
     await button(user, "Log out").click();
     await expect(heading(user)).toHaveText("Log in");
-    expect(sh("lxc auth oidc-session list -f csv")).toBe("");
+    expect(sessions()).not.toContain("ops@example.com");
   } finally {
     await browser.close();
     proxy.close();
