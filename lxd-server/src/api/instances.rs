@@ -275,7 +275,10 @@ async fn rename(
     authorize(&who, Action::Edit, &Object::instance(query.project(), &name))?;
     let accepted = match request.migration {
         true => instances::relocate(&ctx, place, &name, query.target(), request).await,
-        false => instances::rename(&ctx, place, &name, &request.name).await,
+        false => {
+            instances::rename(&ctx, place, &name, &request.name, instances::Restart::Forbidden)
+                .await
+        }
     };
     accepted.map(Accepted)
 }

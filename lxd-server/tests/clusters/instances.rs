@@ -154,6 +154,27 @@ fn only_stopped_and_unprotected_instances_are_renamed_and_deleted() -> Outcome {
 }
 
 #[test]
+fn a_stateless_move_to_a_new_name_restarts_a_running_instance() -> Outcome {
+    let [one] = cluster()?;
+    one.launch("web", json!({}))?;
+    one.launch("scratch", json!({"ephemeral": true}))?;
+    one.launch("guarded", json!({}))?;
+    one.patch("/1.0/instances/guarded", config("security.protection.start", "true"))?;
+    let rename = |old: &str, new: &str| one.relocate(old, json!({"name": new, "live": false}));
+
+    one.containers.take_calls();
+    rejected(rename("web", "scratch"), "already in use");
+    rejected(rename("scratch", "other"), "would be deleted");
+    rejected(rename("guarded", "other"), "security.protection.start");
+    rejected(one.relocate("web", json!({"name": "app"})), "Renaming of running container");
+    assert_eq!(one.containers.take_calls(), [""; 0]);
+
+    rename("web", "app")?;
+    assert_eq!(one.places(), "app Running node1, guarded Running node1, scratch Running node1");
+    Ok(())
+}
+
+#[test]
 fn ephemeral_instances_are_only_deleted_when_their_user_stops_them() -> Outcome {
     let [one, mut two] = cluster()?;
     let ephemeral = || json!({"ephemeral": true});

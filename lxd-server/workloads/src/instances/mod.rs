@@ -114,7 +114,7 @@ pub use recovery::{
 };
 pub use rehearsal::{Rehearsal, needs_ovn, require_shared_paths};
 pub use relocate::{ArrivingData, MovingData, StartMoved, UsedReplica, relocate};
-pub use rename::{RenameInstance, rename};
+pub use rename::{RenameInstance, Restart, rename};
 pub use repair::Repair;
 pub use resume::start_unattended;
 pub use resume::{GuardedStarts, LateStarts, remove_all, resume, stop_all};

@@ -1,11 +1,13 @@
 //! Renaming instances.
 
+use super::state::{self, Action, SHUTDOWN_WAIT, Stop};
 use super::{available_pool, dependencies, lock_here, task};
 use crate::data::claims;
 use base::failpoint::reached;
 use base::id::InstanceId;
 use host::instance;
 use host::storage::volumes::{self, Claim};
+use lxd_member::access::Caller;
 use lxd_member::context::Context;
 use lxd_member::db::tables::failovers;
 use lxd_member::db::tables::instances;
@@ -21,11 +23,25 @@ use lxd_resources::model::project_limits;
 use lxd_resources::model::projects::Place;
 use lxd_resources::pools::{mounted_pool, no_pool, volume_path};
 use serde::{Deserialize, Serialize};
+use shared_api::config::start_protection;
 use shared_api::name::InstanceName;
 use shared_api::operations::Operation;
 
-/// Renames a stopped instance.
-pub async fn rename(ctx: &Context, place: Place<'_>, old: &str, new: &str) -> Result<Operation> {
+/// Whether a running instance may stop for its rename, and start again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Restart {
+    Allowed,
+    Forbidden,
+}
+
+/// Renames an instance. A running one starts again even if the rename fails.
+pub async fn rename(
+    ctx: &Context,
+    place: Place<'_>,
+    old: &str,
+    new: &str,
+    restart: Restart,
+) -> Result<Operation> {
     let new: InstanceName = new.parse().map_err(Error::invalid)?;
     let found = ctx.db.read_local(|tx| expand::find(tx, place.project, old)).await?.row;
     project_limits::require_permanent(&found)?;
@@ -43,6 +59,11 @@ pub async fn rename(ctx: &Context, place: Place<'_>, old: &str, new: &str) -> Re
         let project = &found.project;
         let names =
             [&*found.name, new.as_str()].map(|name| name_lock(&instance_volume(project, name)));
+        let restarts = restart == Restart::Allowed && ctx.runtime.is_running(id);
+        if restarts {
+            Box::pin(stop(&ctx, &who, id)).await?;
+        }
+
         let renamed = ctx.jobs.run(&ctx, "Renaming instance", names, async |job| {
             let (_locked, present) = lock_here(&ctx, &found).await?;
             if present.row.name != found.name {
@@ -58,13 +79,35 @@ pub async fn rename(ctx: &Context, place: Place<'_>, old: &str, new: &str) -> Re
             Claim::volume(&pool, &instance_volume(project, &new)).map_err(claims::error)?;
             job.must_finish(RenameInstance { id, old: present.row.name, new }).await
         });
-        renamed.await?;
+        let renamed = renamed.await;
+        if renamed.is_ok() {
+            let context = old_name(&found.name);
+            let source = instance_url(project, new.as_str());
+            ctx.events.lifecycle_in(project, "instance-renamed", source, &who, Some(context));
+        }
 
-        let context = old_name(&found.name);
-        let source = instance_url(project, new.as_str());
-        ctx.events.lifecycle_in(project, "instance-renamed", source, &who, Some(context));
-        Ok(())
+        if restarts {
+            let started = Box::pin(state::start_new(&ctx, &who, id)).await;
+            return renamed
+                .and(started.map_err(|error| {
+                    error.prefix("The instance was renamed, but does not start")
+                }));
+        }
+        renamed
     })
+}
+
+/// Shuts down an instance, unless it could not start again.
+async fn stop(ctx: &Context, who: &Caller, id: InstanceId) -> Result<()> {
+    let found = ctx.db.read_local(|tx| expand::by_id(tx, id)).await?;
+    if found.row.ephemeral {
+        return Err(Error::invalid(
+            "An ephemeral instance would be deleted when it stops for its rename",
+        ));
+    }
+    start_protection::check_restart(&found.config).map_err(Error::invalid)?;
+
+    state::run(ctx, who, &found, &Action::Stop(Stop::Clean(Some(SHUTDOWN_WAIT)))).await
 }
 
 /// Renames an instance in the database and then its volume. Jobs that create volumes wait until both are done.

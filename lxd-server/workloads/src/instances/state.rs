@@ -49,7 +49,7 @@ pub async fn change_state(
     operations.spawn(task, |_| quorum_wait::since(None, work))
 }
 
-/// Starts an instance that a request has created.
+/// Starts an instance that a request has created or renamed.
 pub async fn start_new(ctx: &Context, who: &Caller, id: InstanceId) -> Result<()> {
     let found = ctx.db.read_local(|tx| expand::by_id(tx, id)).await?;
     run(ctx, who, &found, &Action::Start).await
@@ -222,7 +222,7 @@ async fn restart(ctx: &Context, id: InstanceId, how: Stop) -> Result<()> {
 /// Shortest time that an instance has to stop before it is killed, because it has to leave this host.
 pub const STOP_TIMEOUT: Duration = Duration::from_secs(30);
 /// Time after which a move or evacuation fails if its instance has not shut down, and must not be killed.
-const SHUTDOWN_WAIT: Duration = Duration::from_secs(300);
+pub(super) const SHUTDOWN_WAIT: Duration = Duration::from_secs(300);
 
 /// Returns whether an instance is running or waits for a start, or was running when the host went down.
 pub async fn is_active(ctx: &Context, id: InstanceId) -> Result<bool> {

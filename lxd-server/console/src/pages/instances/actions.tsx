@@ -14,7 +14,7 @@ import { MemberPicker } from "../../ui/pickers";
 
 type Power = "start" | "stop" | "restart";
 
-export const SHUTDOWN_SECONDS = 120;
+const SHUTDOWN_SECONDS = 120;
 
 interface MoveValues {
   target: string;

@@ -2,20 +2,18 @@
 
 import type { JSX } from "preact";
 import type { Action, Step } from "../../actions/action";
-import { type ApiRequest, hasStatus, read } from "../../api/client";
 import { downloadAdvice, saveAs } from "../../api/download";
-import { perform, type Report } from "../../api/operations";
 import { checked } from "../../api/routes";
 import type { Instance } from "../../api/types";
 import { lxc } from "../../lib/command";
-import { messageOf, qualified } from "../../lib/format";
+import { qualified } from "../../lib/format";
 import { url } from "../../lib/url";
 import { type InstanceName, instanceUrl } from "../../state/instances";
 import { type Binding, Checkbox, TextField } from "../../ui/fields";
 import { instancePage } from "../../ui/links";
 import { MemberPicker } from "../../ui/pickers";
 import { Notice } from "../../ui/status";
-import { SHUTDOWN_SECONDS, stateRequest } from "./actions";
+import { stateRequest } from "./actions";
 
 interface CloneValues {
   name: string;
@@ -76,16 +74,18 @@ export function rename(instance: Instance): Action<{ name: string }> {
   const isRunning = instance.status === "Running";
   const steps = (name: string): Step[] => {
     const command = lxc("rename", [instance.name, name], { project });
+    const address = instanceUrl(instance);
     if (!isRunning) {
-      return [{ command, request: renameRequest(instance, name) }];
+      return [{ command, request: checked({ method: "POST", url: address, body: { name } }) }];
     }
 
+    const stop = lxc("stop", [instance.name], { project });
+    const body = { name, migration: true, live: false };
     return [
       {
-        command: `${lxc("stop", [instance.name], { timeout: String(SHUTDOWN_SECONDS), project })} &&\n${command}`,
-        request: (report) => stopAndRename(instance, name, report),
+        command: [stop, command, lxc("start", [name], { project })].join(" &&\n"),
+        request: checked({ method: "POST", url: address, body }),
       },
-      start({ name, project }),
     ];
   };
 
@@ -160,31 +160,4 @@ function start(instance: InstanceName): Step {
     request: stateRequest(instance, "start"),
     advice: `${qualified(instance)} exists, but is stopped.`,
   };
-}
-
-function renameRequest(instance: InstanceName, name: string): ApiRequest {
-  return checked({ method: "POST", url: instanceUrl(instance), body: { name } });
-}
-
-/** Renames a running instance. After a failure, it runs with its former name. */
-async function stopAndRename(instance: Instance, name: string, report: Report): Promise<unknown> {
-  // A name that is taken must not cause a restart.
-  const isTaken = await read(instanceUrl({ name, project: instance.project })).then(
-    () => true,
-    (error: unknown) => (hasStatus(error, 403, 404) ? false : Promise.reject(error)),
-  );
-  if (isTaken) {
-    throw new Error(`Name "${name}" already in use`);
-  }
-
-  await perform(stateRequest(instance, "stop"), report);
-  try {
-    return await perform(renameRequest(instance, name), report);
-  } catch (error) {
-    const remark = await perform(stateRequest(instance, "start"), report).then(
-      () => "The instance runs again.",
-      (failure: unknown) => `The instance remains stopped: ${messageOf(failure)}`,
-    );
-    throw new Error(`${messageOf(error)}\n${remark}`);
-  }
 }

@@ -20,6 +20,7 @@ pub use replica::UsedReplica;
 pub use restart::StartMoved;
 pub use send::Relocation;
 
+use super::Restart;
 use super::task;
 use crate::volumes::moving::MovingVolume;
 use base::id::{InstanceId, MemberId, MoveId, PointId};
@@ -158,7 +159,9 @@ pub async fn relocate(
     ctx.db.read_local(|tx| pools::require_instance_support(tx, &new.pool)).await?;
     let is_there = member.is_none() && new.pool == row.pool && project == row.project;
     if is_there && new.name != name && new.overrides.is_empty() {
-        return super::rename(ctx, place, name, &new.name).await;
+        let restart =
+            if request.live == Some(false) { Restart::Allowed } else { Restart::Forbidden };
+        return super::rename(ctx, place, name, &new.name, restart).await;
     }
     if new.name != name || project != row.project {
         let taken = ctx.db.read(|tx| instances::by_name(tx, &project, &new.name)).await?;
