@@ -192,7 +192,7 @@ pub(crate) fn reporter(progress: Progress) -> impl FnMut(&[u8]) {
         }
         let millis = u64::try_from(since.elapsed().as_millis()).unwrap_or(u64::MAX);
         let text = format!("{} ({}/s)", show(total), show((total - reported) * 1000 / millis));
-        progress.set_metadata(Metadata::from_iter([("fs_progress".to_owned(), text.into())]));
+        progress.update_metadata(Metadata::from_iter([("fs_progress".to_owned(), text.into())]));
         reported = total;
         since = Instant::now();
     }
