@@ -174,7 +174,8 @@ fn check_takeover(client: &Host, holder: &str, web: &str) -> Result<()> {
 /// Moves the instance to the member with its new replica, and checks that the former owner holds the next one.
 fn check_move(site: &Site, owner: &str) -> Result<()> {
     let client = site.host(2);
-    in_web(client, "dd if=/dev/urandom of=/large bs=1M count=8")?;
+    // A pause for a round can shorten a read, which dd would not repeat.
+    in_web(client, "head -c 8388608 /dev/urandom >/large")?;
     let written = Timestamp::from_second(in_web(client, "date +%s")?.trim().parse::<i64>()? + 1)?;
     let is_fresh = |found: &Protection| found.replicated_at() > Some(written);
     let found = protection::wait(client, "web", "the replica has the file", is_fresh)?;
