@@ -22,7 +22,7 @@ pub const CLUSTER_BACKUP: &str = "cluster_backup";
 /// The extension for the rotation of the members' authority. LXD does not have it.
 pub const KEY_ROTATION: &str = "cluster_key_rotation";
 
-/// The protocol of copies between clusters, with its version. Clients pass an export to servers without it.
+/// The present version of the protocol of copies between clusters. Clients pass an export to servers without it.
 pub const COPY_BETWEEN_CLUSTERS: &str = "copy_between_clusters_2";
 
 /// The extension for streamed exports, and for imports with overrides. LXD does not have it.
@@ -403,7 +403,7 @@ pub const ALL: &[&str] = &[
     CLUSTER_BACKUP,
     KEY_ROTATION,
     "clustering_witness",
-    COPY_BETWEEN_CLUSTERS,
+    "copy_between_clusters",
     BACKUP_STREAMS,
     PROTECTION,
     BACKUP_TARGETS,
@@ -433,4 +433,5 @@ pub const ALL: &[&str] = &[
     EXPORT_VOLUMES,
     RESTORE_DRY_RUN,
     REBUILD_CHECK,
+    COPY_BETWEEN_CLUSTERS,
 ];
