@@ -143,6 +143,19 @@ fn a_new_instance_that_does_not_start_is_only_deleted_on_request() -> Outcome {
 }
 
 #[test]
+fn a_migration_is_never_deleted_after_a_failed_start() -> Outcome {
+    let [one] = cluster()?;
+    one.init("web", json!({}))?;
+
+    let source = json!({"type": "migration", "mode": "push", "refresh": true});
+    let request =
+        json!({"name": "web", "source": source, "start": true, "delete_on_failed_start": true});
+    rejected(one.post("/1.0/instances", request), "cannot have \"delete_on_failed_start\"");
+    assert_eq!(one.places(), "web Stopped node1");
+    Ok(())
+}
+
+#[test]
 fn the_snapshot_of_a_volume_gets_its_description() -> Outcome {
     let [one] = cluster()?;
     one.post(LOCAL, json!({"name": "data", "description": "volume"}))?;

@@ -91,6 +91,11 @@ pub fn receive_migration(
     let _: InstanceKind = request.kind.parse().map_err(Error::invalid)?;
     let _: InstanceName = request.name.parse().map_err(Error::invalid)?;
     let sender = request.source.sender().map_err(Error::invalid)?;
+    // A refresh does not create its instance, and a move deletes the original once the copy is stored.
+    if request.delete_on_failed_start {
+        return Err(Error::invalid("A migration cannot have \"delete_on_failed_start\""));
+    }
+
     exports::forget_host(&mut request.instance.config);
     // The files contain the pending event.
     request.instance.config.remove(APPLY_TEMPLATE);
