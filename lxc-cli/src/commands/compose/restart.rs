@@ -38,7 +38,7 @@ pub(super) async fn run(
         let all = stack.instances().await?;
         let takes_along = |instance: &InstanceFull, other: &InstanceFull| {
             let is_active = !is_retired(other) && !is_one_off(other) && !copies::is_stand_in(other);
-            !no_deps && is_active && up::restarts_with(&other.instance, name(instance))
+            !no_deps && is_active && up::changes::restarts_with(&other.instance, name(instance))
         };
         let named = start::startable(&stack, &all, &services)?;
         let names =

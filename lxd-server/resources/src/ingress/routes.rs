@@ -16,7 +16,8 @@ use lxd_member::error::{Error, Result};
 use lxd_member::history::{self, Detailed};
 use serde::Deserialize;
 use shared_api::config::route::{
-    ACCESS_SERVICE, AccessService, RouteName, Settings, Tls, User, is_secret, validate,
+    ACCESS_SERVICE, AccessService, RouteName, Settings, Tls, User, check_backends, is_secret,
+    validate,
 };
 use shared_api::config::setting::project::LIMITS_ROUTES;
 use shared_api::config::{self, Effective, Map};
@@ -106,7 +107,7 @@ impl Routes<'_> {
                 name: name.clone(),
                 route: route.clone(),
             };
-            self.store(tx, &Route::default(), &new)
+            self.store(tx, None, &new)
         });
         write.await?;
 
@@ -136,7 +137,7 @@ impl Routes<'_> {
             let RoutePut { description, backends, config } = edit.apply(old.clone(), merge);
             let config = secrets::restore(config, &old.config)?;
             new.route = Route { description, backends, config, ..new.route };
-            self.store(tx, &old, &new)?;
+            self.store(tx, Some(&old), &new)?;
 
             let detail = history::changed("keys", &old.config, &new.route.config);
             Ok(Detailed { value: route_url(&old), detail })
@@ -175,20 +176,21 @@ impl Routes<'_> {
         }
     }
 
-    /// Checks and stores a route. The instances that it already had in `old` may be missing.
-    fn store(self, tx: &mut Tx<'_>, old: &Route, new: &StoredRoute) -> Result<()> {
+    /// Checks and stores a route. A route that has lost all its backends can still be changed.
+    fn store(self, tx: &mut Tx<'_>, old: Option<&Route>, new: &StoredRoute) -> Result<()> {
         let Route { backends, config, .. } = &new.route;
-        let settings = validate(&new.name, backends, config).map_err(Error::invalid)?;
+        if old.is_none_or(|old| old.backends != *backends) {
+            check_backends(backends).map_err(Error::invalid)?;
+        }
+        let settings = validate(&new.name, config).map_err(Error::invalid)?;
         check_host(tx, new)?;
         check_passwords(tx, new)?;
 
         for Backend { instance, .. } in backends {
-            if !old.backends.iter().any(|former| former.instance == *instance) {
-                require_instance(tx, self.project, instance)?;
-            }
+            require_instance(tx, self.project, instance)?;
         }
         if let Some(service) = settings.service
-            && old.config.get(ACCESS_SERVICE) != config.get(ACCESS_SERVICE)
+            && old.is_none_or(|old| old.config.get(ACCESS_SERVICE) != config.get(ACCESS_SERVICE))
         {
             self.check_service(tx, &service)
                 .map_err(|error| error.prefix(format_args!("Option \"{ACCESS_SERVICE}\"")))?;

@@ -2,6 +2,7 @@
 
 use super::*;
 use lxd_member::db::tables::routes;
+use lxd_member::tasks;
 
 #[test]
 fn invalid_routes_are_rejected_and_change_nothing() -> Outcome {
@@ -94,10 +95,55 @@ fn routes_follow_renames_in_their_project_but_no_move_out_of_it() -> Outcome {
         json!({"name": "shop", "project": "other", "migration": true}),
     )?;
     other.get("/1.0/instances/shop")?;
-    assert_eq!(one.get(&url("a.org"))?, renamed);
+    let left = one.get(&url("a.org"))?;
+    assert_eq!(left["backends"], json!([]));
+    assert_eq!(left["config"]["access.service"], "http://(deleted):9091/check");
+    Ok(())
+}
 
-    // A missing instance does not block other changes.
-    one.patch(&url("a.org"), config("access.sources", "10.0.0.0/8")).map(drop)
+#[test]
+fn a_namesake_of_a_deleted_backend_is_not_published() -> Outcome {
+    let [one] = cluster()?;
+    create(&one, "public", "")?;
+    let backend = |name| json!({"instance": name, "port": 80});
+    let recreate = |name| {
+        one.delete(&format!("/1.0/instances/{name}"))?;
+        one.init(name, json!({}))
+    };
+    one.init("web", json!({}))?;
+    one.init("spare", json!({}))?;
+    one.post(ROUTES, json!({"name": "a.org", "backends": [backend("web"), backend("spare")]}))?;
+
+    recreate("web")?;
+    assert_eq!(one.get(&url("a.org"))?["backends"], json!([backend("spare")]));
+    recreate("spare")?;
+    assert_eq!(one.get(&url("a.org"))?["backends"], json!([]));
+
+    // An access rule can precede the new backend.
+    one.patch(&url("a.org"), config("access.sources", "10.0.0.0/8"))?;
+    assert!(route_error(&one)?.contains("last backend was deleted"));
+    one.patch(&url("a.org"), json!({"backends": [backend("web")]}))?;
+    assert_eq!(route_error(&one)?, "");
+    Ok(())
+}
+
+#[test]
+fn a_namesake_of_a_deleted_access_service_admits_nobody() -> Outcome {
+    let [one] = cluster()?;
+    create(&one, "public", "")?;
+    let login = one.create_project("login", json!({}))?;
+    login.init("auth", json!({}))?;
+    one.init("web", json!({}))?;
+    one.post(ROUTES, route("a.org", "web", "access.service=http://auth.login:9091/check"))?;
+
+    login.delete("/1.0/instances/auth")?;
+    login.init("auth", json!({}))?;
+    assert!(route_error(&one)?.contains("Its instance was deleted"));
+    rejected(one.patch(&url("a.org"), json!({"description": "new"})), "Its instance was deleted");
+
+    one.patch(&url("a.org"), config("access.service", "http://auth.login:9091/check"))?;
+    assert!(!route_error(&one)?.contains("deleted"));
+    Ok(())
 }
 
 #[test]
@@ -112,4 +158,12 @@ fn a_project_with_routes_is_only_deleted_by_force() -> Outcome {
     rejected(one.delete("/1.0/projects/team"), "Only empty projects");
     one.delete("/1.0/projects/team?force=1")?;
     one.delete(PUBLIC).map(drop)
+}
+
+/// Returns the reason why the only route is not served.
+fn route_error(member: &Member) -> Outcome<String> {
+    member.block_on(member.ctx().tasks.run_once(tasks::INGRESSES)).unwrap();
+
+    let state = member.get(&format!("{PUBLIC}/state"))?;
+    Ok(state["routes"][0]["error"].as_str().unwrap().to_owned())
 }

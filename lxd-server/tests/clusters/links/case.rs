@@ -206,30 +206,11 @@ impl Case<'_> {
 
         let to = |instance| json!([{"instance": instance, "port": 80}]);
         let routes = format!("{INGRESSES}/{holder}/routes");
-        let host = match link.target {
-            _ if link.field == "backends" => {
-                return self.create(&routes, &holder, json!({"backends": to(name)}));
-            }
-            Referent::Project => format!("{holder}.{name}"),
-            _ => name.clone(),
+        let request = match link.field {
+            "backends" => json!({"backends": to(name)}),
+            key => json!({"backends": to(&holder), "config": {key: format!("http://{name}")}}),
         };
-
-        // Only an empty project can be renamed or deleted, so its instance is deleted again.
-        let instances = format!("/1.0/instances?project={name}");
-        if link.target == Referent::Project {
-            let root = json!({"root": map("type=disk path=/ pool=local")});
-            member.post(
-                &instances,
-                json!({"name": holder, "source": {"type": "none"}, "devices": root}),
-            )?;
-        }
-        let keys = json!({link.field: format!("http://{host}")});
-        let url =
-            self.create(&routes, &holder, json!({"backends": to(&holder), "config": keys}))?;
-        if link.target == Referent::Project {
-            member.delete(&instances.replace('?', &format!("/{holder}?")))?;
-        }
-        Ok(url)
+        self.create(&routes, &holder, request)
     }
 
     fn create_acl(&self) -> Outcome<String> {

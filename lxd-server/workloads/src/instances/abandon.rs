@@ -9,7 +9,7 @@ use host::storage::descriptions;
 use host::storage::volumes::Volume;
 use lxd_member::access::Caller;
 use lxd_member::context::Context;
-use lxd_member::db::tables::instances::{self, Instance};
+use lxd_member::db::tables::instances::Instance;
 use lxd_member::db::tables::volumes::Kind;
 use lxd_member::db::tables::{deletions, members, places};
 use lxd_member::error::{Error, Result};
@@ -21,7 +21,7 @@ use lxd_resources::model::errors::host_error;
 use lxd_resources::model::locks::{data_lock, instance_lock, name_lock};
 use lxd_resources::model::names::instance_url;
 use lxd_resources::model::protect;
-use lxd_resources::model::{expand, missed};
+use lxd_resources::model::{expand, links, missed};
 use lxd_resources::pools::mounted_pool;
 use serde::{Deserialize, Serialize};
 use shared_api::operations::Operation;
@@ -42,7 +42,7 @@ pub(super) async fn abandon(ctx: &Context, who: &Caller, row: &Instance) -> Resu
         }
         let Instance { id, pool, project, name, node, .. } = row;
         missed::record(tx, node, &Abandoned { id, pool, project, name })?;
-        protect::bequeath(tx, id, |tx| instances::delete(tx, id))
+        protect::bequeath(tx, id, |tx| links::delete_instance(tx, id))
     });
     deleted.await?;
     let Instance { project, name, .. } = row;

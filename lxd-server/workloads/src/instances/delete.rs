@@ -23,6 +23,7 @@ use lxd_member::volume_names::instance_volume;
 use lxd_resources::model::delete_protection;
 use lxd_resources::model::errors::host_error;
 use lxd_resources::model::expand::{self, Expanded};
+use lxd_resources::model::links;
 use lxd_resources::model::locks::{data_lock, instance_lock};
 use lxd_resources::model::names::instance_url;
 use lxd_resources::model::protect;
@@ -172,7 +173,7 @@ impl Undo for ReleaseInstance {
 
     async fn undo(self, ctx: &Context) -> Result<()> {
         let release = ctx.db.write_idempotent(|tx| match instances::by_id(tx, self.id)? {
-            Some(row) if row.state != State::Ready => instances::delete(tx, self.id),
+            Some(row) if row.state != State::Ready => links::delete_instance(tx, self.id),
             _ => Ok(()),
         });
         release.await
@@ -219,7 +220,7 @@ impl InstanceData {
         }
         forget(ctx, self.id).await?;
         delete_volumes(ctx, &self.pool, &self.volume, self.id.volume()).await?;
-        ctx.db.write_idempotent(|tx| instances::delete(tx, self.id)).await
+        ctx.db.write_idempotent(|tx| links::delete_instance(tx, self.id)).await
     }
 }
 

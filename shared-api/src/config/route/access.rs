@@ -65,6 +65,11 @@ impl fmt::Debug for User {
     }
 }
 
+impl AccessService {
+    /// The text that replaces the name of a deleted instance. It makes the key invalid, which closes the route.
+    pub const DELETED: &str = "(deleted)";
+}
+
 impl FromStr for AccessService {
     type Err = Invalid;
 
@@ -74,6 +79,9 @@ impl FromStr for AccessService {
         let (server, path) = rest.split_once('/').unwrap_or((rest, ""));
         let (host, number) = server.split_once(':').unwrap_or((server, "80"));
         let (instance, project) = host.split_once('.').map_or((host, None), |(a, b)| (a, Some(b)));
+        if instance == Self::DELETED {
+            return Err(Invalid::new("Its instance was deleted or has left the project"));
+        }
 
         let is_allowed =
             |char: char| char.is_ascii_alphanumeric() || "-._~@:+=,/?&%".contains(char);

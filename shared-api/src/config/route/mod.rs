@@ -7,7 +7,7 @@ mod names;
 mod tests;
 
 pub use access::{AccessService, User, check_hash, users};
-pub use names::{RouteName, is_within};
+pub use names::{RouteName, is_within, split_name};
 
 use std::collections::BTreeSet;
 
@@ -150,9 +150,8 @@ impl Settings {
     }
 }
 
-/// Checks a route, and returns its settings. Errors contain no secrets.
-pub fn validate(name: &RouteName, backends: &[Backend], config: &Map) -> Result<Settings, Invalid> {
-    check_backends(backends)?;
+/// Checks the keys of a route, and returns its settings. Errors contain no secrets.
+pub fn validate(name: &RouteName, config: &Map) -> Result<Settings, Invalid> {
     let settings = Settings::of(config)?;
 
     if settings.tls == Tls::Passthrough {
@@ -178,7 +177,8 @@ pub fn is_secret(name: &str) -> bool {
     name == ACCESS_USERS || name.starts_with(REQUEST_HEADERS)
 }
 
-fn check_backends(backends: &[Backend]) -> Result<(), Invalid> {
+/// Checks the backends that a request gives a route.
+pub fn check_backends(backends: &[Backend]) -> Result<(), Invalid> {
     if !(1..=BACKENDS_MAX).contains(&backends.len()) {
         return Err(Invalid::new(format_args!("A route needs 1 to {BACKENDS_MAX} backends")));
     }

@@ -27,7 +27,7 @@ impl RouteName {
         let is_web = |scheme: &str| ["http", "https"].contains(&&*scheme.to_ascii_lowercase());
         let url = text.split_once("://").filter(|(scheme, _)| is_web(scheme));
 
-        let (host, path) = split(url.map_or(text, |(_, rest)| rest));
+        let (host, path) = split_name(url.map_or(text, |(_, rest)| rest));
         let host = host.strip_suffix('.').unwrap_or(host).to_ascii_lowercase();
         format!("{host}{}", path.trim_end_matches('/')).parse()
     }
@@ -56,7 +56,7 @@ impl FromStr for RouteName {
     type Err = Invalid;
 
     fn from_str(text: &str) -> Result<Self, Invalid> {
-        let (host, path) = split(text);
+        let (host, path) = split_name(text);
         let checked = check_domain(host.strip_prefix("*.").unwrap_or(host)).and(check_path(path));
         checked.map_err(|why| Invalid::new(format_args!("Invalid route name {text:?}: {why}")))?;
         Ok(Self { host: host.to_owned(), path: path.to_owned() })
@@ -89,6 +89,11 @@ impl fmt::Display for Backend {
     fn fmt(&self, formatter: &mut fmt::Formatter) -> fmt::Result {
         write!(formatter, "{}:{}", self.instance, self.port)
     }
+}
+
+/// Returns the host and the path in the name of a route.
+pub fn split_name(text: &str) -> (&str, &str) {
+    text.split_at(text.find('/').unwrap_or(text.len()))
 }
 
 /// Returns whether a host name or a wildcard is a domain or one of its subdomains.
@@ -134,8 +139,4 @@ fn check_path(path: &str) -> Result<(), String> {
         return Err("The ingress needs this path to order certificates".to_owned());
     }
     Ok(())
-}
-
-fn split(text: &str) -> (&str, &str) {
-    text.split_at(text.find('/').unwrap_or(text.len()))
 }

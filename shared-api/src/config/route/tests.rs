@@ -6,8 +6,7 @@ const BCRYPT: &str = "$2y$05$abcdefghijklmnopqrstuuWG29KuyeAicPCJODk1zjyGvyQUU2a
 
 fn check(name: &str, pairs: &[(&str, &str)]) -> Result<Settings, String> {
     let config = pairs.iter().map(|(key, value)| ((*key).into(), (*value).into())).collect();
-    validate(&name.parse().unwrap(), &["web:80".parse().unwrap()], &config)
-        .map_err(|error| error.to_string())
+    validate(&name.parse().unwrap(), &config).map_err(|error| error.to_string())
 }
 
 #[test]

@@ -30,8 +30,8 @@ pub(super) fn deleted_backend(scene: &mut Scene) -> Result<()> {
         lxc delete gone"
     ))?;
 
-    let mut problem = find(scene, Warnings, "route-unavailable", "gone:80")?;
-    problem.shows(scene, "route show", "gone")?;
+    let mut problem = find(scene, Warnings, "route-unavailable", "last backend was deleted")?;
+    problem.shows(scene, "route show", "backends: []")?;
     problem.solve(scene)?;
     scene.sh(DELETE).map(drop)
 }

@@ -147,7 +147,9 @@ impl Candidate {
         let target = self.target.clone().and_then(|target| {
             let backend = Backend { instance: names::instance(&self.service), port: target.port };
             let name = self.pattern.name().parse::<RouteName>();
-            let checked = name.and_then(|name| route::validate(&name, &[backend], &target.config));
+            let checked = route::check_backends(&[backend])
+                .and(name)
+                .and_then(|name| route::validate(&name, &target.config));
             checked.map(|_| target).map_err(|error| error.to_string())
         });
 

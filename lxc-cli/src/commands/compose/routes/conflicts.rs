@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use anyhow::ensure;
 use compose::Plan;
 use shared_api::config::project::is_restricted;
-use shared_api::config::route::{RouteName, Tls, delegation};
+use shared_api::config::route::{RouteName, Tls, delegation, split_name};
 use shared_api::ingress::Route;
 use shared_api::paths;
 use shared_api::projects::Project;
@@ -44,7 +44,7 @@ pub(in crate::commands::compose) async fn check(stack: &Stack, plan: &Plan) -> a
         }
 
         let host = name.host();
-        for other in others.iter().filter(|other| other.name.split('/').next() == Some(host)) {
+        for other in others.iter().filter(|other| split_name(&other.name).0 == host) {
             let passes_through =
                 [&route.config, &other.config].map(Tls::of).contains(&Tls::Passthrough);
             if other.project != own {
@@ -52,7 +52,8 @@ pub(in crate::commands::compose) async fn check(stack: &Stack, plan: &Plan) -> a
                     "The host \"{host}\" belongs to the project \"{}\"",
                     other.project
                 ));
-            } else if other.ingress == route.ingress && (other.name == route.name || passes_through)
+            } else if other.ingress == route.ingress
+                && (other.name.eq_ignore_ascii_case(&route.name) || passes_through)
             {
                 problems.insert(format!(
                     "The route \"{}\" exists, and was not created for this stack",

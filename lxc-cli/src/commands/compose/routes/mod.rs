@@ -10,7 +10,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{bail, ensure};
 use compose::{names, plan};
-use shared_api::config::device::get;
 use shared_api::config::route::{self, RouteName};
 use shared_api::config::{Map, ingress};
 use shared_api::ingress::{Backend, Ingress, Route, RoutePut, RoutesPost};
@@ -18,11 +17,9 @@ use shared_api::instances::InstanceFull;
 use shared_api::paths;
 
 use super::stack::{Stack, is_one_off, is_retired, name};
+use super::up::changes::{self, KEYS};
 pub(super) use conflicts::check;
 pub(super) use summary::{summary, urls};
-
-/// The key of a route with the names of the keys that come from the files. All others were added by hand, and stay.
-const KEYS: &str = "user.compose.keys";
 
 /// Routes by their names and ingresses. A route precedes those with longer paths.
 type Routes = BTreeMap<(String, String), Route>;
@@ -132,7 +129,7 @@ impl Present {
     fn as_in_files(&self) -> Routes {
         let mut all = self.routes.clone();
         for route in all.values_mut() {
-            let keys = translated(route);
+            let keys = changes::recorded(&route.config, KEYS);
             route.config.retain(|key, _| keys.contains(key));
         }
         all
@@ -167,7 +164,7 @@ impl Present {
             _ => ("https", settings.https_port, 443),
         };
 
-        let (host, path) = route.name.split_at(route.name.find('/').unwrap_or(route.name.len()));
+        let (host, path) = route::split_name(&route.name);
         let port = if port == usual { String::new() } else { format!(":{port}") };
         format!("{scheme}://{host}{port}{path}")
     }
@@ -178,10 +175,7 @@ async fn store(stack: &Stack, route: &Route, present: Option<&Route>) -> anyhow:
     let Route { name, ingress, .. } = route;
     let mut config = present.map(by_hand).unwrap_or_default();
     config.extend(route.config.clone());
-    config.insert(
-        KEYS.to_owned(),
-        serde_json::Value::from_iter(route.config.keys().cloned()).to_string(),
-    );
+    config.insert(KEYS.to_owned(), changes::names(&route.config));
     let config = stack.marked(name, config);
     let backends = route.backends.clone();
 
@@ -255,7 +249,7 @@ fn add_rules(route: &mut Route, other: &Map) {
     config.extend(route.config.clone());
 
     let name = route.name.parse::<RouteName>();
-    if name.and_then(|name| route::validate(&name, &route.backends, &config)).is_ok() {
+    if name.and_then(|name| route::validate(&name, &config)).is_ok() {
         route.config = config;
     }
 }
@@ -268,12 +262,8 @@ fn serves_only(route: &Route, planned: &[plan::Instance]) -> bool {
     route.backends.iter().all(|backend| planned.iter().any(|one| one.name == backend.instance))
 }
 
-fn translated(route: &Route) -> BTreeSet<String> {
-    get(&route.config, KEYS).and_then(|list| serde_json::from_str(list).ok()).unwrap_or_default()
-}
-
 fn by_hand(route: &Route) -> Map {
-    let keys = translated(route);
+    let keys = changes::recorded(&route.config, KEYS);
     let mut config = route.config.clone();
     config.retain(|key, _| !keys.contains(key));
     config

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use shared_api::config::route::Tls;
+use shared_api::config::route::{Tls, split_name};
 use shared_api::ingress::{IngressCertificate, Route};
 use shared_api::paths;
 
@@ -53,7 +53,7 @@ async fn certificate(stack: &Stack, route: &Route) -> anyhow::Result<Option<Ingr
         return Ok(None);
     }
 
-    let host = route.name.split('/').next().unwrap_or_default();
+    let (host, _) = split_name(&route.name);
     let url = stack.url(&paths::ingress_certificate(&route.ingress, host));
     Ok(Some(stack.read(&url).await?.unwrap_or_default()))
 }

@@ -14,8 +14,8 @@ use crate::commands::compose::images;
 
 /// The key with the dependencies that have `restart: true`, as a list in JSON.
 pub(super) const RESTARTS_WITH: &str = "user.compose.restarts-with";
-/// The key with the names of the translated keys, as a list in JSON.
-pub(super) const KEYS: &str = "user.compose.keys";
+/// The key of an instance or a route with the names of its translated keys, as a list in JSON.
+pub(in crate::commands::compose) const KEYS: &str = "user.compose.keys";
 
 /// The work that makes an instance match its service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -127,11 +127,11 @@ fn differing<'a, T: PartialEq>(
 }
 
 /// Returns the names in the list of a key.
-pub(super) fn recorded(config: &Map, key: &str) -> Vec<String> {
+pub(in crate::commands::compose) fn recorded(config: &Map, key: &str) -> Vec<String> {
     get(config, key).and_then(|list| serde_json::from_str(list).ok()).unwrap_or_default()
 }
 
 /// Returns the keys of a map as such a list.
-pub(super) fn names<T>(map: &BTreeMap<String, T>) -> String {
+pub(in crate::commands::compose) fn names<T>(map: &BTreeMap<String, T>) -> String {
     serde_json::Value::from_iter(map.keys().cloned()).to_string()
 }

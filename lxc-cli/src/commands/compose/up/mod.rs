@@ -2,7 +2,7 @@
 //!
 //! Each step compares the server with the plan, so the command continues after an interruption.
 
-mod changes;
+pub(super) mod changes;
 mod create;
 mod edits;
 mod failure;
@@ -30,7 +30,6 @@ use super::stack::{MIXED, Stack, UNPROVEN, is_one_off, is_retired, member, name}
 use super::{Choice, copies, lock, network, one_offs, origin, routes, warn};
 use crate::context::Context;
 use changes::Change;
-pub(super) use changes::restarts_with;
 pub(super) use edits::restore_records;
 pub(super) use former::{Return, Version};
 use rollout::Rollout;

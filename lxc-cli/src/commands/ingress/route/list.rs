@@ -1,7 +1,7 @@
 //! `lxc ingress route list`
 
 use serde::Serialize;
-use shared_api::config::route::{ACCESS_SERVICE, ACCESS_SOURCES, ACCESS_USERS, Tls};
+use shared_api::config::route::{ACCESS_SERVICE, ACCESS_SOURCES, ACCESS_USERS, Tls, split_name};
 use shared_api::ingress::{IngressCertificate, IngressState, Route};
 use shared_api::paths;
 
@@ -95,7 +95,7 @@ fn find_certificate<'a>(
     }
 
     let find = |name: &str| all.iter().find(|own| own.project == route.project && own.name == name);
-    let host = route.name.split('/').next()?;
+    let (host, _) = split_name(&route.name);
     find(host).or_else(|| find(&format!("*.{}", host.split_once('.')?.1)))
 }
 

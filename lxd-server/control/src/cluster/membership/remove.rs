@@ -84,6 +84,9 @@ pub async fn remove(ctx: &Context, name: &str, force: bool, caller: &Caller) -> 
             require_empty(tx, member.id)?;
         }
         protection::require_rescued(tx, member.id)?;
+        for row in instances::on_member(tx, member.id)? {
+            links::release_instance(tx, &row)?;
+        }
         instances::delete_on_member(tx, member.id)?;
         delete_member(tx, &member, now, attended)?;
         Ok(RemovedMember { node: member.id, address: member.address, attended })

@@ -19,6 +19,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
+/// The error of a route whose instances are gone.
+const NO_BACKEND: &str =
+    "Its last backend was deleted or has left the project; use \"lxc ingress route backend add\"";
+
 /// An ingress as this member has to serve it.
 pub(super) struct Plan {
     pub ingress: StoredIngress,
@@ -167,6 +171,7 @@ impl Plan {
                 });
             }
         }
+        let error = error.or_else(|| route.backends.is_empty().then(|| NO_BACKEND.to_owned()));
 
         self.proxy.routes.push(served);
         self.routes.push(PlannedRoute { source: source.clone(), error, backends });

@@ -11,8 +11,10 @@ pub use list::{LINKS, Link, Referent, Referrer, Rule};
 
 use super::names::network_url;
 use super::projects::{self, DEFAULT};
+use base::id::InstanceId;
 use host::network::capabilities;
 use lxd_member::db::Tx;
+use lxd_member::db::tables::instances::Instance;
 use lxd_member::db::tables::objects::{NETWORKS, Object};
 use lxd_member::db::tables::scope::{Scope, name_of};
 use lxd_member::db::tables::snapshots::Saved;
@@ -74,13 +76,26 @@ pub fn apply(tx: &mut Tx<'_>, object: Named<'_>, change: Change<'_>) -> Result<(
             (Referrer::Project, Rule::Follow | Rule::Reject) => {
                 update.apply_to_projects(tx, rule)?;
             }
-            (Referrer::Route, _) => update.apply_to_routes(tx, rule)?,
+            (Referrer::Route, Rule::Follow) => update.follow_in_routes(tx)?,
             (Referrer::Network, Rule::Reject) => update.reject_in_networks(tx)?,
             (Referrer::NotificationTarget, _) => update.apply_to_notification_targets(tx, rule)?,
             _ => {}
         }
     }
     Ok(())
+}
+
+/// Updates the links to an instance that is deleted, or that leaves its project.
+pub fn release_instance(tx: &mut Tx<'_>, Instance { project, name, .. }: &Instance) -> Result<()> {
+    apply(tx, Named { kind: Referent::Instance, project, name }, Change::Delete)
+}
+
+/// Deletes the rows of an instance, and updates the links to it. A missing instance is ignored.
+pub fn delete_instance(tx: &mut Tx<'_>, id: InstanceId) -> Result<()> {
+    if let Some(row) = instances::by_id(tx, id)? {
+        release_instance(tx, &row)?;
+    }
+    instances::delete(tx, id)
 }
 
 /// Updates the links to a network, and to its interface on the hosts.

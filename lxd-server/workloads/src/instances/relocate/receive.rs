@@ -26,6 +26,7 @@ use lxd_member::jobs::{Job, Undo};
 use lxd_member::operations::{NewOperation, Progress};
 use lxd_member::volume_names::instance_volume;
 use lxd_resources::model::expand::{self, Expanded};
+use lxd_resources::model::links;
 use lxd_resources::model::locks::{data_lock, instance_locks, place_lock};
 use lxd_resources::model::project_limits;
 use lxd_resources::model::root_disk::{self, RootDisk};
@@ -328,6 +329,8 @@ impl Handover<'_> {
         destination::store(tx, device_id, &present, &arrived)?;
         if arrived.row.project == present.row.project {
             dependencies::follow_rename(tx, &present.row, &new.name)?;
+        } else {
+            links::release_instance(tx, &present.row)?;
         }
         dependencies::check(tx, &arrived.row.project, &new.name, &arrived.row.config)?;
         length.map_or(Ok(()), |length| root_disk::record(tx, id, length))?;
