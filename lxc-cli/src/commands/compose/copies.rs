@@ -67,9 +67,15 @@ pub(super) fn lost(instance: &InstanceFull) -> anyhow::Error {
 
 /// Creates the missing placement groups for the copies of a plan.
 pub(super) async fn create_groups(stack: &Stack, plan: &Plan) -> anyhow::Result<()> {
-    for first in plan.instances.iter().filter(|one| get(&one.config, names::COPY) == Some("1")) {
+    let is_first = |planned: &&plan::Instance| get(&planned.config, names::COPY) == Some("1");
+    let firsts = Vec::from_iter(plan.instances.iter().filter(is_first));
+    if firsts.is_empty() {
+        return Ok(());
+    }
+
+    let all: Vec<PlacementGroup> = stack.list(paths::PLACEMENT_GROUPS, "1").await?;
+    for first in firsts {
         let name = names::spread_group(&stack.name, &first.name);
-        let all: Vec<PlacementGroup> = stack.list(paths::PLACEMENT_GROUPS, "1").await?;
         if all.iter().any(|group| group.name == name && stack.owns(&name, &group.config)) {
             continue;
         }
@@ -103,6 +109,18 @@ pub(super) async fn dismiss(
     planned: &[plan::Instance],
     grace: Grace,
 ) -> anyhow::Result<()> {
+    // The stop waits for the running requests.
+    if !is_lost(full) {
+        power::stop(stack, vec![full], grace).await?;
+        if !routes::ports(&full.instance.config).is_empty() {
+            routes::apply_during(stack, &others(stack, full).await?, planned).await?;
+        }
+    }
+    delete(stack, full).await
+}
+
+/// Like [`dismiss`] for a stopped instance, and leaves the keys of the routes as they are.
+pub(super) async fn delete(stack: &Stack, full: &InstanceFull) -> anyhow::Result<()> {
     let own = name(full);
     if is_lost(full) {
         let text =
@@ -110,15 +128,7 @@ pub(super) async fn dismiss(
         return Ok(stack.ui.diagnose(format_args!("Warning: {own} {text}\n"))?);
     }
 
-    // The stop waits for the running requests, and the routes never name a missing instance.
-    power::stop(stack, vec![full], grace).await?;
-    let mut others = stack.instances().await?;
-    others.retain(|other| name(other) != own);
-    if !routes::ports(&full.instance.config).is_empty() {
-        routes::apply_during(stack, &others, planned).await?;
-    }
-    up::unblock(stack, &others, own).await?;
-
+    up::unblock(stack, &others(stack, full).await?, own).await?;
     stack.delete_instance(full).await?;
     delete_files(stack, own).await
 }
@@ -132,4 +142,10 @@ pub(super) async fn delete_files(stack: &Stack, instance: &str) -> anyhow::Resul
         }
     }
     Ok(())
+}
+
+async fn others(stack: &Stack, full: &InstanceFull) -> anyhow::Result<Vec<InstanceFull>> {
+    let mut all = stack.instances().await?;
+    all.retain(|other| name(other) != name(full));
+    Ok(all)
 }

@@ -4,6 +4,7 @@ use std::io::{self, IsTerminal};
 
 use anyhow::ensure;
 use compose::names;
+use shared_api::instances::InstanceFull;
 use shared_api::paths;
 use shared_api::projects::Project;
 use shared_api::volumes::Volume;
@@ -50,14 +51,16 @@ pub(super) async fn run(
     }
 
     let is_deleted = lock::hold(&stack, async {
-        let mut instances = stack.instances().await?;
-        for stand_in in Vec::from_iter(instances.extract_if(.., |full| copies::is_stand_in(full))) {
-            copies::dismiss(&stack, &stand_in, &[], grace).await?;
-        }
-
+        let instances = stack.instances().await?;
         network::release(&stack, &network::of(&stack, &instances), None).await?;
+
+        // The routes go first, because a stand-in may have an access rule that the other instances lack.
         routes::remove(&stack, !deletes).await?;
-        power::stop(&stack, instances.iter().collect(), grace).await?;
+        let is_due = |full: &&InstanceFull| !(copies::is_stand_in(full) && copies::is_lost(full));
+        power::stop(&stack, instances.iter().filter(is_due).collect(), grace).await?;
+        for stand_in in instances.iter().filter(|full| copies::is_stand_in(full)) {
+            copies::delete(&stack, stand_in).await?;
+        }
         if instances.iter().any(is_one_off) {
             one_offs::remove(&stack, is_one_off).await?;
         }

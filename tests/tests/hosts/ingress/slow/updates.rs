@@ -30,6 +30,7 @@ fn a_killed_update_keeps_serving_and_can_be_repeated() -> Result<()> {
     let scene = scene("updates-killed", 1)?;
     run(&scene, "alone")?;
     unnoticed(&scene, "kill_updates")?;
+    run(&scene, "stop_after_killed_update")?;
     scene.finish()
 }
 

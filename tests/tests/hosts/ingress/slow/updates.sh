@@ -124,6 +124,18 @@ kill_updates() {
     prints '^$' group progress
 }
 
+# The stand-in has an access rule that the instance of its service lacks.
+stop_after_killed_update() {
+    sed -i 's/tls: "off"/&, access.sources: 192.0.2.0\/24/' compose.yaml
+    use 2
+    kill_at 'Rebuild and restart'
+
+    steps down >../down
+    prints '^[^U]*Remove route shop.example.com .*Delete web-next' cat ../down
+    prints '^web$' instances
+    prints '^$' lxc ingress route list public --project shop -f csv
+}
+
 protected() {
     lxc protect create standard replicas.count=1 replicas.interval=10s
     alone 1 --policy standard --target node3
