@@ -176,6 +176,15 @@ async fn serve(
     proxy: Arc<Proxy>,
     failure: Option<&String>,
 ) -> Arc<Served> {
+    let is_applied =
+        |served: &Arc<Served>| Arc::ptr_eq(&served.plan, plan) && served.outcome.is_ok();
+    if let Some(served) = shared::served(ctx).into_iter().find(is_applied)
+        && failure.is_none()
+        && proxy.is_running()
+    {
+        return served;
+    }
+
     let applied = proxy.apply(&plan.proxy).await.map_err(|error| host_error(error).chain());
     let outcome = failure.map_or(applied, |failure| Err(failure.clone()));
 
