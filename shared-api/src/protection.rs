@@ -138,7 +138,7 @@ pub struct Protection {
     /// Sentences that name the settings which could prevent its start on another member, and were not checked.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unchecked: Vec<String>,
-    /// The reasons why its forwards and floating addresses would not survive the loss of their member.
+    /// The reasons why its forwards, floating addresses and ingresses would not survive the loss of their member.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub forward_problems: Vec<String>,
     pub replicas: Vec<Replica>,

@@ -67,7 +67,7 @@ pub enum FailoverState {
 pub struct Survival {
     /// Whether a snapshot or a backup can undo a wrong change of its files.
     pub mistake: Answer,
-    /// Whether it would run on another member, and be reachable at its forwards.
+    /// Whether it would run on another member, and be reachable at its forwards and routes.
     pub loss_of_host: Answer,
     /// Whether it has a backup outside of the cluster.
     pub loss_of_cluster: Answer,

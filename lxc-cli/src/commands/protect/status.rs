@@ -24,7 +24,7 @@ use crate::table::{self, Column, OutputArguments};
     OFF            It has no replicas\n\n\
     Exit codes, as for monitoring plugins:\n  \
     0  Everything is protected\n  \
-    1  An instance is unprotected, its failover is impossible, suspended or cannot be checked, or its forward would fail\n  \
+    1  An instance is unprotected, its failover is impossible, suspended or cannot be checked, or its address would fail\n  \
     2  An instance is down or not ready, or a replica, backup, restore test or prune has a problem\n  \
     3  The status could not be read")]
 pub(crate) struct Arguments {

@@ -1320,7 +1320,7 @@ problems: Array<string>,
  */
 unchecked?: Array<string>,
 /**
- * The reasons why its forwards and floating addresses would not survive the loss of their member.
+ * The reasons why its forwards, floating addresses and ingresses would not survive the loss of their member.
  */
 forward_problems?: Array<string>, replicas: Array<Replica>, last_failover: Failover | null,
 /**
@@ -1519,7 +1519,7 @@ export type Survival = {
  */
 mistake: Answer,
 /**
- * Whether it would run on another member, and be reachable at its forwards.
+ * Whether it would run on another member, and be reachable at its forwards and routes.
  */
 loss_of_host: Answer,
 /**

@@ -4,6 +4,7 @@ mod routes;
 mod tenants;
 
 use super::network_rows::map;
+use super::replicas::{replicated, status};
 use super::*;
 use lxd_member::db::inventory::{self, Kind};
 
@@ -49,6 +50,24 @@ fn invalid_ingresses_are_rejected_and_change_nothing() -> Outcome {
     rejected(one.post(INGRESSES, json!({"name": "lan", "listen_address": "a.org"})), "IP address");
     rejected(one.post(INGRESSES, json!({"name": "lan", "member": "node9"})), "not found");
     assert_eq!(one.get("/1.0/ingresses?recursion=1")?, before);
+    Ok(())
+}
+
+#[test]
+fn the_backend_of_an_ingress_without_a_floating_address_does_not_survive_its_host() -> Outcome {
+    let [one, _two, _three] = cluster()?;
+    let survives = |name| status(&one, name)["assessment"]["survives"]["loss_of_host"].take();
+    for name in ["web", "worker"] {
+        one.on("node1").init(name, replicated(1, "manual"))?;
+        wait_until_eq(|| survives(name), "yes");
+    }
+
+    one.post(INGRESSES, json!({"name": "public", "member": "node1"}))?;
+    one.post(ROUTES, route("a.org", "web", ""))?;
+
+    wait_until_eq(|| survives("web"), "no");
+    assert!(status(&one, "web")["forward_problems"].to_string().contains("lxc ingress move"));
+    assert_eq!(survives("worker"), "yes");
     Ok(())
 }
 

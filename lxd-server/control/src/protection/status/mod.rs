@@ -66,7 +66,7 @@ pub async fn list(
     let mut forwards = BTreeMap::new();
     let mut routed = BTreeSet::new();
     if steps.values().any(|step| is_meant_to_fail_over(&step.scope)) {
-        forwards = Box::pin(floating::fragile_forwards(ctx)).await?;
+        forwards = Box::pin(floating::fragile_addresses(ctx)).await?;
         routed = Box::pin(floating::behind_external_routes(ctx)).await?;
     }
 

@@ -3,7 +3,7 @@
 use super::json;
 use crate::db::Tx;
 use crate::error::{ErrorContext, Result};
-use base::id::ProjectId;
+use base::id::{InstanceId, ProjectId};
 use replicated_sqlite::SqliteRow;
 use shared_api::config::route::RouteName;
 use shared_api::ingress::Route;
@@ -48,6 +48,16 @@ pub fn to_instance(tx: &mut Tx<'_>, project: &str, instance: &str) -> Result<Vec
         AND EXISTS (SELECT 1 FROM json_each(backends) WHERE json_extract(value, '$.instance') = ?)",
     );
     all(tx.fetch_all(sqlx::query(query).bind(project).bind(instance)).context(READ)?)
+}
+
+/// Returns the instances that are backends on the ingress with this name.
+pub fn backends(tx: &mut Tx<'_>, ingress: &str) -> Result<Vec<InstanceId>> {
+    let query = "SELECT DISTINCT instances.id
+        FROM ingress_routes JOIN ingresses ON ingresses.id = ingress_id JOIN json_each(backends)
+        JOIN instances ON instances.project_id = ingress_routes.project_id
+            AND instances.name = json_extract(value, '$.instance')
+        WHERE ingresses.name = ?";
+    tx.fetch_all(sqlx::query_scalar(query).bind(ingress)).context(READ)
 }
 
 /// Returns the routes that have the key `access.service`.

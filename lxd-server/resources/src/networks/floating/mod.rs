@@ -19,7 +19,7 @@ pub use held::{Lease, follow_lease, needs_lease};
 pub(crate) use ingresses::{answers_for, check_host, decline};
 pub(super) use rejections::Rejections;
 pub(super) use requests::{admit, check, wait_for_members};
-pub use status::{behind_external_routes, conditions, fragile_forwards};
+pub use status::{behind_external_routes, conditions, fragile_addresses};
 pub use task::{Absence, FloatingAddresses, leave};
 
 use crate::model::cache;

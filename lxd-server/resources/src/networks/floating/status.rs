@@ -6,9 +6,12 @@ use base::id::InstanceId;
 use host::network::{all_backends, all_targets};
 use lxd_member::context::Context;
 use lxd_member::db::Tx;
+use lxd_member::db::tables::ingresses::{self, StoredIngress};
 use lxd_member::db::tables::objects::NETWORKS;
 use lxd_member::db::tables::warnings::Condition;
-use lxd_member::db::tables::{floating_addresses, load_balancers, members, network_forwards};
+use lxd_member::db::tables::{
+    floating_addresses, load_balancers, members, network_forwards, routes,
+};
 use lxd_member::error::Result;
 use parking_lot::MutexGuard;
 use shared_api::config::fan;
@@ -38,22 +41,32 @@ pub async fn conditions(ctx: &Context) -> Result<Vec<Condition>> {
     Ok(all)
 }
 
-/// Describes, for each instance, its forwards and floating addresses that would not survive the loss of their member.
-pub async fn fragile_forwards(ctx: &Context) -> Result<BTreeMap<InstanceId, BTreeSet<String>>> {
-    let mut all = ctx.db.read_local(|tx| member_specific(tx, ..=1)).await?;
-    all.extend(ctx.db.read_local(in_fans).await?);
+/// Describes, for each instance, its forwards, floating addresses and ingresses that would not survive the loss of their
+/// member.
+pub async fn fragile_addresses(ctx: &Context) -> Result<BTreeMap<InstanceId, BTreeSet<String>>> {
+    let mut forwards = ctx.db.read_local(|tx| member_specific(tx, ..=1)).await?;
+    forwards.extend(ctx.db.read_local(in_fans).await?);
+    let mut ingresses = ctx.db.read_local(ingresses_of_members).await?;
+
     for floating in ctx.db.read_local(super::all).await? {
-        if let Service::Network { network, targets } = floating.service.clone()
-            && let Some(reason) = without_successor(ctx, &floating).await?
-        {
-            all.push(Fragile { network, targets, reason });
+        let Some(reason) = without_successor(ctx, &floating).await? else { continue };
+        match floating.service {
+            Service::Network { network, targets } => {
+                forwards.push(Fragile { network, targets, reason });
+            }
+            Service::Ingress { ingress, .. } => drop(ingresses.insert(ingress, reason)),
         }
     }
 
     let mut by_instance = BTreeMap::<_, BTreeSet<_>>::new();
-    for fragile in all {
+    for fragile in forwards {
         for target in targets::find(ctx, &fragile.network, &fragile.targets).await? {
             by_instance.entry(target.instance).or_default().insert(fragile.reason.clone());
+        }
+    }
+    for (ingress, reason) in ingresses {
+        for backend in ctx.db.read_local(|tx| routes::backends(tx, &ingress)).await? {
+            by_instance.entry(backend).or_default().insert(reason.clone());
         }
     }
     Ok(by_instance)
@@ -112,6 +125,18 @@ fn member_specific(tx: &mut Tx<'_>, members: impl RangeBounds<usize>) -> Result<
         }));
     }
     Ok(all)
+}
+
+/// Returns the reason for each ingress whose address does not float, by its name.
+fn ingresses_of_members(tx: &mut Tx<'_>) -> Result<BTreeMap<String, String>> {
+    let fixed = ingresses::list(tx)?.into_iter().filter(|ingress| !ingress.is_floating);
+    let describe = |StoredIngress { name, .. }| {
+        let reason = format!(
+            "The ingress \"{name}\" fails with its member; give it an unused address with \"lxc ingress move\""
+        );
+        (name, reason)
+    };
+    Ok(fixed.map(describe).collect())
 }
 
 /// Returns the forwards and load balancers of Fans. Their targets get other addresses on other members.
