@@ -21,6 +21,8 @@ objects:
     devices: {root: {type: disk, path: /, pool: one}}
   /1.0/instances/one/backups: {compression_algorithm: none}
   /1.0/instances/one/snapshots: {}
+  /1.0/ingresses: {}
+  /1.0/ingresses/one/routes: {backends: [{instance: one, port: 80}]}
   /1.0/auth/groups: {permissions: [{entity_type: server, url: /1.0, entitlement: viewer}]}
   /1.0/auth/identities/bearer: {type: Client token bearer}
   /1.0/auth/identity-provider-groups: {}
@@ -46,6 +48,8 @@ bodies:
   post_cluster_members_name: {server_name: node1}
   post_cluster_members_name_state: {action: restore}
   post_images: {source: {type: instance, name: one}, compression_algorithm: none}
+  post_ingresses: {name: two, config: {http.port: "81", https.port: "444"}}
+  post_ingresses_name: {member: node1}
   post_instances_name_exec: {command: ["true"]}
   post_instances_name_rebuild: {source: {type: image, alias: one}}
   post_instances_name_rebuild_check: {rebuilds: []}

@@ -62,6 +62,22 @@ test("an OCI image becomes a service with its health and a log that follows", as
   await inspect(page, "applications");
 });
 
+test("a stack shows the step of its update, and the interruption", async ({ page }) => {
+  const step = "Starting the new version of front";
+  lxc("placement-group create shop policy=compact rigor=strict together=true");
+  lxc("init hub:busybox front -c placement.group=shop");
+  await visit(page, "applications");
+  await expect(row(page, "front")).toBeVisible();
+
+  // Nothing renews the lock, as after a killed command.
+  lxc(`placement-group set shop user.compose.lock={} user.compose.progress="${step}"`);
+  await expect(page.getByText(step, { exact: true })).toBeVisible();
+  await expect(page.getByText(`interrupted at the step "${step}"`)).toBeVisible();
+
+  lxc("placement-group unset shop user.compose.progress");
+  await expect(page.getByText(step)).toBeHidden();
+});
+
 test("the health check of an OCI image is set at its launch, changed and disabled", async ({
   page,
 }) => {
