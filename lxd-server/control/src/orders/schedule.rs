@@ -43,7 +43,14 @@ impl<S: Subject> Orders<S> {
     }
 
     async fn begin_due(&mut self, ctx: &Context) -> Result<()> {
-        let mut all = self.changes.follow(ctx.db.read_local(S::survey).boxed()).await?;
+        // Other members than the leader only survey the orders to end their remaining attempts.
+        let survey = async {
+            match ctx.db.status().leads() || !self.running.is_empty() {
+                true => ctx.db.read_local(S::survey).await,
+                false => Ok(BTreeMap::new()),
+            }
+        };
+        let mut all = self.changes.follow(survey.boxed()).await?;
         self.end_cancelled(&all);
 
         if !ctx.db.status().leads() {

@@ -71,6 +71,33 @@ fn a_new_route_gets_the_smallest_free_slot() -> Outcome {
 }
 
 #[test]
+fn the_serving_member_follows_single_routes_and_their_project() -> Outcome {
+    let [one] = cluster()?;
+    create(&one, "public", "")?;
+    let team = one.create_project("team", json!({}))?;
+    team.init("web", json!({}))?;
+    let served = || -> Outcome<Vec<String>> {
+        let state = one.get(&format!("{PUBLIC}/state"))?;
+        let describe = |route: &Value| {
+            let [project, name] = ["project", "name"].map(|field| route[field].as_str().unwrap());
+            format!("{project} {name} {}", route["backends"][0]["port"])
+        };
+        Ok(state["routes"].as_array().unwrap().iter().map(describe).collect())
+    };
+
+    for name in ["c.org", "a.org", "b.org"] {
+        team.post(ROUTES, route(name, "web", ""))?;
+    }
+    team.patch(&url("a.org"), json!({"backends": [{"instance": "web", "port": 81}]}))?;
+    team.delete(&url("b.org"))?;
+    assert_eq!(served()?, ["team a.org 81", "team c.org 80"]);
+
+    one.delete("/1.0/projects/team?force=1")?;
+    wait_until_eq(|| served().unwrap().len(), 0);
+    Ok(())
+}
+
+#[test]
 fn routes_follow_renames_in_their_project_but_no_move_out_of_it() -> Outcome {
     let [one] = cluster()?;
     create(&one, "public", "")?;

@@ -1,13 +1,14 @@
 //! The routes of ingresses (`ingress_routes`). Lists are sorted by ingress, host and path.
 
-use super::json;
+use super::{json, json_list};
 use crate::db::Tx;
 use crate::error::{ErrorContext, Result};
 use base::id::{InstanceId, ProjectId};
-use replicated_sqlite::SqliteRow;
+use replicated_sqlite::{Changed, Rows, SqliteRow};
 use shared_api::config::route::RouteName;
 use shared_api::ingress::Route;
 use sqlx::{AssertSqlSafe, Row};
+use std::collections::BTreeSet;
 
 /// A route with its secrets.
 #[derive(Clone, PartialEq, Eq)]
@@ -21,9 +22,35 @@ pub struct StoredRoute {
     pub route: Route,
 }
 
+/// The routes that some changes of the database concern.
+pub struct Changes {
+    /// Their ids, or `None` for all routes.
+    pub ids: Option<BTreeSet<i64>>,
+    /// Those among them that exist.
+    pub present: Vec<StoredRoute>,
+}
+
 /// Returns the routes of all ingresses.
 pub fn list(tx: &mut Tx<'_>) -> Result<Vec<StoredRoute>> {
     all(tx.fetch_all(sqlx::query(select("true"))).context(READ)?)
+}
+
+/// Returns the changed routes. A change of an ingress or a project concerns all, because routes have their names.
+pub fn changed(tx: &mut Tx<'_>, changed: &Changed) -> Result<Changes> {
+    let mut everything = || Ok(Changes { ids: None, present: list(tx)? });
+    let Changed::Tables(tables) = changed else { return everything() };
+
+    let mut ids = BTreeSet::new();
+    for (table, rows) in tables {
+        match rows {
+            Rows::Keys(keys) if table == "ingress_routes" => ids.extend(keys),
+            _ => return everything(),
+        }
+    }
+
+    let query = sqlx::query(select("ingress_routes.id IN (SELECT value FROM json_each(?))"));
+    let present = all(tx.fetch_all(query.bind(json_list(&ids)?)).context(READ)?)?;
+    Ok(Changes { ids: Some(ids), present })
 }
 
 /// Returns the routes of an ingress.
@@ -70,12 +97,6 @@ pub fn with_service(tx: &mut Tx<'_>) -> Result<Vec<StoredRoute>> {
 pub fn by_name(tx: &mut Tx<'_>, ingress: i64, name: &RouteName) -> Result<Option<StoredRoute>> {
     let query = sqlx::query(select("host = ? AND ingress_id = ? AND path = ?"));
     let row = tx.fetch_optional(query.bind(name.host()).bind(ingress).bind(name.path()));
-    row.context(READ)?.as_ref().map(read).transpose()
-}
-
-/// Returns the route with this id.
-pub fn by_id(tx: &mut Tx<'_>, id: i64) -> Result<Option<StoredRoute>> {
-    let row = tx.fetch_optional(sqlx::query(select("ingress_routes.id = ?")).bind(id));
     row.context(READ)?.as_ref().map(read).transpose()
 }
 

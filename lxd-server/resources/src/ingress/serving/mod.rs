@@ -6,6 +6,7 @@ mod endpoints;
 mod plan;
 mod requests;
 mod shared;
+mod sources;
 mod status;
 mod task;
 

@@ -1,6 +1,7 @@
 //! Derives the proxies of this member from its copy of the database.
 
 use super::endpoints::{self, Endpoint, Found, Index};
+use super::sources::{Source, Sources};
 use crate::model::cache;
 use crate::model::instance_view::{InstanceView, Selection};
 use base::id::{InstanceId, MemberId};
@@ -10,7 +11,7 @@ use lxd_member::db::Tx;
 use lxd_member::db::tables::ingress_certificates::{self, Pems};
 use lxd_member::db::tables::ingresses::{self, StoredIngress};
 use lxd_member::db::tables::members;
-use lxd_member::db::tables::routes::{self, StoredRoute};
+use lxd_member::db::tables::routes::StoredRoute;
 use lxd_member::db::tables::withdrawals::{self, Reason};
 use lxd_member::error::Result;
 use shared_api::config::route::{Header, Protocol, Settings, Tls};
@@ -54,12 +55,6 @@ pub(super) enum Standing {
     Unreachable(String),
 }
 
-/// A stored route with its parsed keys.
-pub(super) struct Source {
-    pub stored: StoredRoute,
-    settings: Result<Settings, String>,
-}
-
 /// The value that the records of withdrawals have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Withdrawals {
@@ -68,9 +63,12 @@ pub(super) enum Withdrawals {
     Outdated,
 }
 
-/// The instances of the cluster, which are only kept while this member serves an ingress.
+/// The routes and instances of the cluster, which are only kept while this member serves an ingress.
 #[derive(Default)]
-pub(super) struct Planner(Option<InstanceView<Endpoint>>);
+pub(super) struct Planner {
+    sources: Sources,
+    instances: Option<InstanceView<Endpoint>>,
+}
 
 /// The state of all instances.
 struct Instances<'a> {
@@ -88,14 +86,15 @@ impl Planner {
     ) -> Result<Vec<Arc<Plan>>> {
         let own = cache::list(ctx, own).await?;
         if own.is_empty() {
-            self.0 = None;
+            *self = Self::default();
             return Ok(Vec::new());
         }
 
         // The routes precede the instances, which therefore include all that the routes name.
-        let sources = cache::list(ctx, sources).await?;
-        let view =
-            self.0.get_or_insert_with(|| InstanceView::new(Selection::All, endpoints::derive));
+        let sources = self.sources.update(&ctx.db).await?;
+        let view = self
+            .instances
+            .get_or_insert_with(|| InstanceView::new(Selection::All, endpoints::derive));
         view.update(&ctx.db).await?;
 
         let withdrawn = match records {
@@ -286,14 +285,6 @@ fn own(tx: &mut Tx<'_>, node: MemberId) -> Result<Vec<StoredIngress>> {
         }
     }
     Ok(own)
-}
-
-fn sources(tx: &mut Tx<'_>, _: MemberId) -> Result<Vec<Arc<Source>>> {
-    let parse = |stored: StoredRoute| {
-        let settings = Settings::of(&stored.route.config).map_err(|error| error.to_string());
-        Arc::new(Source { stored, settings })
-    };
-    Ok(routes::list(tx)?.into_iter().map(parse).collect())
 }
 
 fn certificates(tx: &mut Tx<'_>, node: MemberId) -> Result<Vec<(i64, Pems)>> {
