@@ -54,11 +54,9 @@ pub(super) struct Found {
 
 impl Found {
     pub(super) async fn read(stack: &Stack) -> anyhow::Result<Self> {
-        Ok(Self {
-            instances: stack.instances().await?,
-            volumes: stack.volumes().await?,
-            group: stack.group().await?,
-        })
+        let (instances, volumes, group) =
+            tokio::try_join!(stack.instances(), stack.volumes(), stack.group())?;
+        Ok(Self { instances, volumes, group })
     }
 
     pub(super) fn instance(&self, name: &str) -> Option<&InstanceFull> {
