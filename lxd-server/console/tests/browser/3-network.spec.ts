@@ -131,6 +131,8 @@ test("ports of floating addresses carry traffic, and say whether they survive", 
 
   await act(page, "Publish port", { Instance: "shop", "Port in the instance": "80" });
   await expectResponse(FLOATING, "shop");
+  // A dialog keeps the ports that the page shows when it opens.
+  await expect(row(page, `${FLOATING}:80`)).toBeVisible();
 
   const dialog = await begin(page, "Publish port", {
     Instance: "blog",

@@ -103,10 +103,11 @@ for (const { type, labels, server } of STORES) {
       await expect(row(page, "store")).toContainText(cause);
       await inspect(page, "failing-target");
 
+      // The row appears with the first scheduled run, which begins within a minute.
       await link(page, "Status").click();
       await expect(
         page.getByRole("row", { name: /Cluster database/ }).filter({ hasText: cause }),
-      ).toContainText("Needs attention");
+      ).toContainText("Needs attention", SLOW);
     });
 
     await test.step("the new login stores a backup", async () => {
