@@ -8,7 +8,7 @@ const RESOURCES: &str = "/1.0/storage-pools/local/resources";
 /// Returns the contents of the pool except for images, each with its size in whole MiB.
 fn contents(client: &Client) -> Outcome<Vec<String>> {
     let found = client.get(&format!("{RESOURCES}?recursion=1"))?;
-    let all = found["contents"].as_array().unwrap().iter().filter(|one| one["type"] != "image");
+    let all = found["contents"].as_array().unwrap().iter().filter(|entry| entry["type"] != "image");
     let line = |one: &Value| {
         let mebibytes = one["bytes"].as_u64().unwrap() >> 20;
         format!("{mebibytes} {} {}", one["type"], one["name"]).replace('"', "")

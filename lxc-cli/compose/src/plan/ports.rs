@@ -133,9 +133,9 @@ pub(super) fn use_member(ports: &[Published]) -> bool {
 fn competing_ingress<'a>(port: &Published, site: &'a Site) -> Option<&'a str> {
     let takes_all = port.protocol == "tcp" && port.way == Way::Proxy(Ipv4Addr::UNSPECIFIED.into());
     let mut all = site.ingresses.iter().flatten().filter(|_| takes_all && site.allows_proxies);
-    let found =
-        all.find(|one| ingress::Settings::of(&one.config).ports().contains(port.listen.start()));
-    found.map(|one| one.name.as_str())
+    let found = all
+        .find(|found| ingress::Settings::of(&found.config).ports().contains(port.listen.start()));
+    found.map(|ingress| ingress.name.as_str())
 }
 
 /// Formats ports as `80` or `80-89`.

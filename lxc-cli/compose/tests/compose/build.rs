@@ -32,8 +32,9 @@ fn the_name_and_the_policy_decide_between_a_pull_and_a_build() {
     );
 
     let instances = directory.plan().instances;
-    let found =
-        instances.iter().map(|one| (one.image.name.as_str(), one.pull, one.build.is_some()));
+    let found = instances
+        .iter()
+        .map(|instance| (instance.image.name.as_str(), instance.pull, instance.build.is_some()));
     assert_eq!(
         Vec::from_iter(found),
         [

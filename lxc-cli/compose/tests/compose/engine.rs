@@ -20,7 +20,7 @@ networks: {{edge: {{driver: macvlan}}}}"
 
     let plan = stack.plan();
     assert_eq!(plan.omitted, ["proxy", "updater"]);
-    assert_eq!(Vec::from_iter(plan.instances.iter().map(|one| &one.name)), ["app"]);
+    assert_eq!(Vec::from_iter(plan.instances.iter().map(|instance| &instance.name)), ["app"]);
     assert!(plan.instances[0].dependencies.is_empty());
     for text in ["proxy: left out, because it needs Docker; an ingress", "lxc compose outdated"] {
         assert!(warnings(&stack).contains(text), "{}", warnings(&stack));

@@ -24,7 +24,10 @@ fn site_with(networks: &[&str]) -> Site {
 
 /// Returns a key of all instances, in the order of their names.
 fn values<'a>(plan: &'a Plan, key: &str) -> Vec<&'a str> {
-    plan.instances.iter().map(|one| one.config.get(key).map_or("", String::as_str)).collect()
+    plan.instances
+        .iter()
+        .map(|instance| instance.config.get(key).map_or("", String::as_str))
+        .collect()
 }
 
 fn nics(plan: &Plan, index: usize) -> Vec<String> {
@@ -212,7 +215,7 @@ fn a_service_in_the_network_of_another_has_no_nic_and_follows_it() {
     )
     .plan();
 
-    let names = Vec::from_iter(plan.instances.iter().map(|one| one.name.as_str()));
+    let names = Vec::from_iter(plan.instances.iter().map(|instance| instance.name.as_str()));
     assert_eq!(names, ["c", "my-vpn", "b", "a"]);
     assert_eq!(values(&plan, "oci.network"), ["", "", "my-vpn", "my-vpn"]);
     assert_eq!(values(&plan, "oci.hosts")[0], "c=@c,my_vpn=@my-vpn,tunnel=@my-vpn");

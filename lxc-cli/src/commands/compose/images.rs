@@ -215,7 +215,8 @@ async fn used(stack: &Stack) -> anyhow::Result<BTreeSet<String>> {
     let all = stack.instances().await?;
     let saved = all.iter().flat_map(|full| full.snapshots.iter().flatten());
     let saved = saved.filter(|snapshot| snapshots::number(&snapshot.name).is_some());
-    let configs = all.iter().map(|full| &full.instance.config).chain(saved.map(|one| &one.config));
+    let configs =
+        all.iter().map(|full| &full.instance.config).chain(saved.map(|snapshot| &snapshot.config));
     Ok(configs.filter_map(|config| config.get(BASE_IMAGE)).cloned().collect())
 }
 

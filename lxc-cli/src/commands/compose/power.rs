@@ -184,7 +184,7 @@ impl<'a> Start<'a> {
             }
 
             let due =
-                all.iter().filter(|one| !runs.times.contains_key(name(one)) && self.starts(one));
+                all.iter().filter(|full| !runs.times.contains_key(name(full)) && self.starts(full));
             let round = Round { all: &all, due: due.map(name).collect() };
             for instance in all.iter().filter(|instance| !round.is_due(instance)) {
                 if let Some(reason) = failure(instance, runs.count(instance)) {

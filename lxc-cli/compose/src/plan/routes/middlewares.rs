@@ -79,7 +79,7 @@ impl<'a> Chain<'a> {
                 (Some(keys), _) => Step::Keys(&keys.0),
                 (None, []) => Step::Problem("the labels of this stack do not define it"),
                 (None, [first, rest @ ..])
-                    if rest.iter().all(|one| one.options == first.options) =>
+                    if rest.iter().all(|other| other.options == first.options) =>
                 {
                     let inner = first.options.get("chain.middlewares").copied();
                     waiting.extend(Vec::from_iter(items(inner.unwrap_or_default())).iter().rev());

@@ -44,7 +44,7 @@ impl<'a> Parser<'a> {
         while self.take("&&") {
             let others = self.operand(depth)?;
             check_count(terms.len() * others.len())?;
-            let pairs = terms.iter().flat_map(|one| others.iter().map(move |other| (one, other)));
+            let pairs = terms.iter().flat_map(|term| others.iter().map(move |other| (term, other)));
             terms = pairs.filter_map(|(one, other)| one.and(other)).collect();
         }
         Ok(terms)
@@ -118,7 +118,7 @@ impl Term {
         let [short, long] = pair;
         let host = match (short.host.as_str(), long.host.as_str()) {
             ("", host) | (host, "") => host,
-            (one, other) => Some(one).filter(|one| *one == other)?,
+            (own, other) => Some(own).filter(|own| *own == other)?,
         };
 
         long.path.starts_with(&short.path).then(|| Self {

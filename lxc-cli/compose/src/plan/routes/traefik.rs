@@ -109,7 +109,9 @@ impl<'a> Labels<'a> {
     }
 
     fn defines_middlewares(&self, service: &str) -> bool {
-        self.objects.iter().any(|one| one.owner == service && one.kind.ends_with(".middlewares"))
+        self.objects
+            .iter()
+            .any(|object| object.owner == service && object.kind.ends_with(".middlewares"))
     }
 
     fn translate(&self, router: &Object<'a>, report: &mut Report) -> Vec<Candidate> {

@@ -217,7 +217,9 @@ fn protected(mut all: Routes, planned: &[plan::Instance], existing: &[InstanceFu
             route.backends.clone_from(&former.backends);
             add_rules(&mut route, &former.config);
         } else {
-            route.backends.retain(|one| existing.iter().any(|full| name(full) == one.instance));
+            route
+                .backends
+                .retain(|backend| existing.iter().any(|full| name(full) == backend.instance));
         }
         all.extend((!route.backends.is_empty()).then_some((id, route)));
     }
@@ -259,7 +261,10 @@ fn rules(config: &Map) -> impl Iterator<Item = (&String, &String)> {
 }
 
 fn serves_only(route: &Route, planned: &[plan::Instance]) -> bool {
-    route.backends.iter().all(|backend| planned.iter().any(|one| one.name == backend.instance))
+    route
+        .backends
+        .iter()
+        .all(|backend| planned.iter().any(|instance| instance.name == backend.instance))
 }
 
 fn by_hand(route: &Route) -> Map {

@@ -156,8 +156,9 @@ impl Return<'_> {
 fn has_done_its_work(job: &InstanceFull, all: &[InstanceFull]) -> bool {
     let mut needed = all.iter().flat_map(|full| dependencies::of(&full.instance.config));
     Phase::of(job) == Phase::Completed
-        && needed
-            .any(|one| one.name == name(job) && one.condition == dependencies::Condition::Completed)
+        && needed.any(|awaited| {
+            awaited.name == name(job) && awaited.condition == dependencies::Condition::Completed
+        })
 }
 
 /// Returns the settings that have come from the files. The instance keeps its protection and its place.

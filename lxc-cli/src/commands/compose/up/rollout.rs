@@ -114,13 +114,14 @@ impl Rollout<'_> {
     /// Stops and rebuilds the batch of a stage. The first one also adjusts the instances of all others.
     async fn change(&self, stage: &Stage<'_>, is_first: bool) -> anyhow::Result<()> {
         let Self { stack, found, steps, .. } = *self;
-        let stopping = Vec::from_iter(stage.batch.iter().filter(|one| one.way == Way::Stop));
+        let stopping =
+            Vec::from_iter(stage.batch.iter().filter(|service| service.way == Way::Stop));
         if !stopping.is_empty() {
-            let names = Vec::from_iter(stopping.iter().map(|one| one.label())).join(", ");
+            let names = Vec::from_iter(stopping.iter().map(|service| service.label())).join(", ");
             stack.report(format_args!("Updating {names}")).await?;
         }
 
-        let stopped = Vec::from_iter(stopping.iter().flat_map(|one| one.interrupted()));
+        let stopped = Vec::from_iter(stopping.iter().flat_map(|service| service.interrupted()));
         power::stop(stack, stopped.clone(), self.grace).await?;
         if let Some(plan) = self.files {
             edits::mark_replaced(stack, found, plan, &stopped).await?;
@@ -128,7 +129,9 @@ impl Rollout<'_> {
 
         let is_due = |step: &&Step<'_>| match step.change {
             Change::Adjust => is_first,
-            Change::Rebuild => stopping.iter().any(|one| one.label() == step.planned.service),
+            Change::Rebuild => {
+                stopping.iter().any(|service| service.label() == step.planned.service)
+            }
             Change::None | Change::Create => false,
         };
         let due = steps.iter().filter(is_due).filter(|step| !step.is_lost());
@@ -152,7 +155,8 @@ impl Rollout<'_> {
     /// Starts the batch of a stage, and waits until it is ready.
     async fn start(&self, stage: &Stage<'_>) -> anyhow::Result<()> {
         let stack = self.stack;
-        let steps = stage.batch.iter().flat_map(|one| one.steps).filter(|step| !step.is_lost());
+        let steps =
+            stage.batch.iter().flat_map(|service| service.steps).filter(|step| !step.is_lost());
         let steps = Vec::from_iter(steps);
         if steps.is_empty() {
             return Ok(());

@@ -261,7 +261,8 @@ mod tests {
 
         let describe = |Stage { batch, replaced }: &Stage<'_>| {
             let all = batch.iter().chain(replaced);
-            Vec::from_iter(all.map(|one| format!("{}:{:?}", one.label(), one.way))).join(" ")
+            Vec::from_iter(all.map(|service| format!("{}:{:?}", service.label(), service.way)))
+                .join(" ")
         };
         Vec::from_iter(arrange(&steps, &instances).iter().map(describe)).join(" | ")
     }

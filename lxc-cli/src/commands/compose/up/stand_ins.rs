@@ -199,7 +199,9 @@ fn serving(original: &plan::Instance, stack: &str, name: &str, all: &[Network]) 
     };
 
     let mut new = original.stand_in(stack, name);
-    new.share_names(original, |name| all.iter().any(|one| one.name == name && has_aliases(one)));
+    new.share_names(original, |name| {
+        all.iter().any(|other| other.name == name && has_aliases(other))
+    });
     new.config.insert(names::STAND_IN.to_owned(), SERVING.to_owned());
     new
 }
