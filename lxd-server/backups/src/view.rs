@@ -4,7 +4,7 @@ use super::contents::{BackupContents, Batch, Source};
 use base::id::{TemporaryId, VolumeId};
 use host::restic::Tree;
 use host::storage::volumes::pieces::{Layout, Pieces, Versions};
-use host::storage::volumes::{self, LiveCopy, Outgoing};
+use host::storage::volumes::{self, LiveCopy, Prepared};
 use lxd_member::context::Context;
 use lxd_member::error::Result;
 use lxd_resources::model::errors::host_error;
@@ -35,7 +35,7 @@ struct ViewedVolume {
 
 enum Files {
     /// A copy of the driver, or the original files.
-    Prepared(Outgoing),
+    Prepared(Prepared),
     LiveCopy(LiveCopy),
 }
 

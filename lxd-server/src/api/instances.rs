@@ -379,14 +379,14 @@ async fn change_states(
     request.serve(&ctx, who).await.map(Sync)
 }
 
-/// Lists the formats in which another member can request the changes of a volume.
+/// Lists the formats in which a member of the preceding release can request the changes of a volume.
 async fn change_formats() -> Sync<impl serde::Serialize> {
     Sync(transfer::CHANGE_FORMATS)
 }
 
-/// Returns whether `btrfs send` would lose data of a volume, so that another member can choose the format of its data.
-async fn is_unsendable(State(ctx): State<Context>, Path(id): Path<VolumeId>) -> Result<Sync<bool>> {
-    transfer::is_unsendable(&ctx, id).await.map(Sync)
+/// Keeps a member of the preceding release from requesting its streams of btrfs.
+async fn is_unsendable() -> Sync<bool> {
+    Sync(true)
 }
 
 /// Offers the data of a volume to another member.

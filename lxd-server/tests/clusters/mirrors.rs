@@ -5,7 +5,7 @@ use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 
 use host::instance::writes::BATCH_BYTES_MAX;
-use host::storage::volumes::replica::SEGMENT_BYTES;
+use host::storage::volumes::points::SEGMENT_BYTES;
 
 use super::failover::{FAILOVER, wait_until_guarded};
 use super::machine_sizes::{attached, create, create_block, sized};

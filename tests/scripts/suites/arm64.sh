@@ -14,7 +14,7 @@ export QEMU_CPU=cortex-a72
 
 # The clusters and simulations are too slow under emulation. QEMU 7.2 also lacks openat2, which volumes need, and TCGETS2
 # for the settings of terminals. It does not report a missing program to posix_spawn.
-tests='kind(lib) - test(/^simulation::/) - test(/^storage::volumes::replica::tests::/)
+tests='kind(lib) - test(/^simulation::/) - test(/^storage::volumes::points::tests::/)
     - test(every_endpoint_admits_only_the_roles) - test(a_blocked_write_fails_after_a_brief_hangup)
     - test(failure_reports_program_status)'
 

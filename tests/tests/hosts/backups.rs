@@ -231,7 +231,7 @@ fn cancelled_copies_and_moves_leave_only_the_original() -> Result<()> {
     };
 
     // The daemon itself writes the files of a running instance.
-    lxc(&format!("storage set {POOL} rsync.bwlimit=1KiB"))?;
+    lxc(&format!("storage set {POOL} rsync.bwlimit=16KiB"))?;
     cancel("move web --stateless --target node2", 0)?;
     cancel("copy web copy --stateless --target node2", 0)?;
     lxc(&format!("storage unset {POOL} rsync.bwlimit"))?;

@@ -9,11 +9,12 @@ use host::export::{self, CUSTOM, NewExport};
 use host::image::{self, Files};
 use host::storage::{Pool, volumes};
 use shared_api::exports::Index;
-use volumes::{BackupPart, Base, Claim, Format, Incoming, Origin, Quota, Volume};
+use volumes::points::{Description, Format, Staging};
+use volumes::{BackupPart, Claim, Origin, Quota, Volume};
 
 use crate::rounds::Move;
 use crate::sandbox::{Sandbox, inside, run};
-use crate::transfer::twin;
+use crate::transfer::{Sections, bytes, present_files, receive, send, twin};
 use crate::volumes::{IMAGE, claim, is_empty, pool, take_snapshot, volume};
 
 /// A name that tar would decode, match as a pattern or take for a part of its expressions.
@@ -73,14 +74,9 @@ impl Fixture {
         assert!(is_empty(&pool.path().join(".new")) && is_empty(&self.pool.path().join(".new")));
     }
 
-    /// Returns the stream with these parts.
-    async fn send(&self, parts: &[Option<String>], format: Format, base: Base) -> Vec<u8> {
-        let outgoing =
-            volumes::prepare(&self.pool, &self.volume, parts, TemporaryId::new(10)).await.unwrap();
-        let mut data = Vec::new();
-        outgoing.send(format, base, &mut data).await.unwrap();
-        outgoing.delete().await.unwrap();
-        data
+    /// Returns the points of these parts, for a receiver without files.
+    async fn send(&self, parts: &[Option<String>], format: Format) -> Vec<Sections> {
+        send(&self.pool, &self.volume, parts, format, Description::default()).await
     }
 }
 
@@ -130,9 +126,16 @@ fn snapshots_restores_and_copies_keep_everything() {
             .unwrap();
             fixture.check_copy(kept, &pool, &copy).await;
 
-            volumes::restore_snapshot(&pool, &fixture.volume, AWKWARD, None, TemporaryId::new(3))
-                .await
-                .unwrap();
+            volumes::replace_volume(
+                &pool,
+                &fixture.volume,
+                AWKWARD,
+                None,
+                None,
+                TemporaryId::new(3),
+            )
+            .await
+            .unwrap();
             fixture.compare(kept, &taken, &root);
             assert_eq!(fixture.run("describe", &root), described);
         }
@@ -150,22 +153,19 @@ fn transfers_and_refreshes_keep_everything() {
             let formats = [Format::Tar, Format::Files];
             for (to, format) in targets.iter().flat_map(|to| formats.map(|format| (to, format))) {
                 let copy = claim(to, &volume("c2"));
-                let data = fixture.send(&parts(), format, Base::default()).await;
-                let mut incoming = Incoming::new(to, &copy, format).unwrap();
-                incoming.receive(&parts(), TemporaryId::new(10), &data[..]).await.unwrap();
-                incoming.delete().await.unwrap();
+                let points = fixture.send(&parts(), format).await;
+                receive(Staging::new(to, &copy, &parts()).unwrap(), &points).await.unwrap();
                 if format != Format::Tar {
                     // The snapshot is sent again, as the differences to the changed volume.
                     volumes::delete_snapshots(to, copy.volume_name(), TemporaryId::new(4))
                         .await
                         .unwrap();
-                    let mut incoming = Incoming::new(to, &copy, format).unwrap();
-                    let base =
-                        Base::decode(&incoming.reuse(TemporaryId::new(10)).await.unwrap().encode());
-                    let data = fixture.send(&parts()[..1], format, base.unwrap()).await;
-                    assert!(data.len() < 1 << 20, "unchanged files were sent");
-                    incoming.receive(&parts()[..1], TemporaryId::new(10), &data[..]).await.unwrap();
-                    incoming.delete().await.unwrap();
+                    let first = &parts()[..1];
+                    let mut staging = Staging::new(to, &copy, first).unwrap();
+                    let present = present_files(&mut staging).await;
+                    let points = send(from, &fixture.volume, first, format, present).await;
+                    assert!(bytes(&points) < 1 << 20, "unchanged files were sent");
+                    receive(staging, &points).await.unwrap();
                 }
                 fixture.check_copy(kept(from, to), to, &copy).await;
             }
@@ -193,12 +193,11 @@ fn a_transfer_names_the_files_whose_attributes_do_not_fit() {
             set("security.NTACL", &"x".repeat(5000), "large");
             set("btrfs.compression", "zstd", "holes");
 
-            for format in [Format::Tar, Format::Files] {
+            // A single volume arrives as a tarball, and one with a snapshot in sections.
+            for parts in [&[None][..], &parts()] {
                 let copy = claim(&to, &volume("c2"));
-                let data = fixture.send(&[None], format, Base::default()).await;
-                let mut incoming = Incoming::new(&to, &copy, format).unwrap();
-                let received = incoming.receive(&[None], TemporaryId::new(10), &data[..]).await;
-                incoming.delete().await.unwrap();
+                let points = fixture.send(parts, Format::Files).await;
+                let received = receive(Staging::new(&to, &copy, parts).unwrap(), &points).await;
 
                 let error = received.unwrap_err().to_string();
                 assert!(error.contains("rootfs/large") && !error.contains("holes"), "{error}");
@@ -219,13 +218,14 @@ async fn check_rounds(sandbox: Sandbox) {
     for (from, to) in pools.iter().flat_map(|from| targets.iter().map(move |to| (from, to))) {
         let fixture = Fixture::new(&sandbox, from, volume(to.name.as_str())).await;
         let copy = claim(to, &fixture.volume);
-        let mut moving = Move::new(from, to, &copy, Format::Files);
-        moving.parts = parts().into();
+        let snapshots = vec![AWKWARD.to_owned()];
+        let mut moving = Move::with_snapshots(from, to, &copy, Format::Files, snapshots);
 
         moving.round().await;
         fixture.run("change", &fixture.root());
         moving.round().await;
 
+        moving.last_round().await.unwrap();
         moving.end().await;
         fixture.check_copy(kept(from, to), to, &copy).await;
     }
@@ -246,10 +246,10 @@ fn backups_and_images_keep_everything() {
         for (from, to) in [(&pools[0], &pools[1]), (&pools[1], &pools[0])] {
             for (name, kind) in &names {
                 let fixture = Fixture::new(&sandbox, from, name.clone()).await;
-                let outgoing =
+                let prepared =
                     volumes::prepare(from, name, &parts(), TemporaryId::new(10)).await.unwrap();
                 let snapshots = vec![AWKWARD.to_owned()];
-                let volumes = outgoing.directories();
+                let volumes = prepared.directories();
                 let index = Index { snapshots, kind: (*kind).to_owned(), ..Index::default() };
                 let contents = NewExport { index, volumes };
                 export::write(&contents, &compression, &scratch, &allowance).await.unwrap();
@@ -271,7 +271,7 @@ fn backups_and_images_keep_everything() {
                     fixture.compare(&["describe"], root, &to.path().join("images").join(IMAGE));
                     copy = volume("copy");
                 }
-                outgoing.delete().await.unwrap();
+                prepared.delete().await.unwrap();
                 let wanted =
                     parts().map(|snapshot| BackupPart { snapshot, ..BackupPart::default() });
                 let copy = claim(to, &copy);
@@ -283,15 +283,15 @@ fn backups_and_images_keep_everything() {
 }
 
 #[test]
-fn streams_of_btrfs_reject_nested_subvolumes() {
-    inside("contents::streams_of_btrfs_reject_nested_subvolumes", |sandbox| async move {
+fn nested_subvolumes_are_not_sent_as_streams_of_btrfs() {
+    inside("contents::nested_subvolumes_are_not_sent_as_streams_of_btrfs", |sandbox| async move {
         let pool = pool(&sandbox, "btrfs").await;
         let fixture = Fixture::new(&sandbox, &pool, volume("c1")).await;
-        let outgoing =
-            volumes::prepare(&pool, &fixture.volume, &[None], TemporaryId::new(10)).await.unwrap();
-        let sent = outgoing.send(Format::Changes, Base::default(), Vec::new()).await;
-        let error = sent.unwrap_err().to_string();
-        assert!(error.starts_with("The volume contains the btrfs subvolume \"rootfs/"), "{error}");
+        let points = fixture.send(&parts(), Format::Btrfs).await;
+
+        let copy = claim(&pool, &volume("c2"));
+        receive(Staging::new(&pool, &copy, &parts()).unwrap(), &points).await.unwrap();
+        fixture.check_copy(kept(&pool, &pool), &pool, &copy).await;
     });
 }
 
@@ -306,11 +306,10 @@ fn access_control_lists_keep_their_ids_between_hosts() {
         let pool = pool(&sandbox, "dir").await;
         let fixture = Fixture::new(&sandbox, &pool, volume("c1")).await;
         name_user(1234);
-        let data = fixture.send(&parts(), Format::Tar, Base::default()).await;
+        let points = fixture.send(&parts(), Format::Tar).await;
         name_user(4321);
         let copy = claim(&pool, &volume("c2"));
-        let mut incoming = Incoming::new(&pool, &copy, Format::Tar).unwrap();
-        incoming.receive(&parts(), TemporaryId::new(10), &data[..]).await.unwrap();
+        receive(Staging::new(&pool, &copy, &parts()).unwrap(), &points).await.unwrap();
         fixture.check_copy(&["describe"], &pool, &copy).await;
     });
 }
@@ -328,16 +327,14 @@ fn snapshots_without_their_subvolumes_remain_usable() {
         run("chattr", &["-d", root.join("rootfs/flagged").to_str().unwrap()]);
         let [from, old] = [&root, &old].map(|path| path.display().to_string());
         run("btrfs", &["subvolume", "snapshot", "-r", &from, &old]);
-        volumes::restore_snapshot(&pool, name, "old", None, TemporaryId::new(3)).await.unwrap();
+        volumes::replace_volume(&pool, name, "old", None, None, TemporaryId::new(3)).await.unwrap();
         assert!(is_empty(&root.join("rootfs/locked")));
         let parts = [Some("old".to_owned()), None];
-        assert!(volumes::find_unsendable(&pool, name, &parts).await.unwrap().is_none());
-        for format in [Format::Changes, Format::Files] {
+        for format in [Format::Btrfs, Format::Files] {
             let copy = claim(&to, name);
-            let data = fixture.send(&parts, format, Base::default()).await;
-            let mut incoming = Incoming::new(&to, &copy, format).unwrap();
-            incoming.receive(&parts, TemporaryId::new(10), &data[..]).await.unwrap();
-            incoming.delete().await.unwrap();
+            let points = fixture.send(&parts, format).await;
+            assert!(points.iter().flatten().all(|(header, _)| header.format == format));
+            receive(Staging::new(&to, &copy, &parts).unwrap(), &points).await.unwrap();
             assert_eq!(fs::read(name.path(&to.path()).join("rootfs/file")).unwrap(), b".\n");
             copy.discard(&to, TemporaryId::new(4)).await.unwrap();
         }

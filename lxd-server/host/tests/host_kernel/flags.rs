@@ -8,13 +8,14 @@ use host::allowance::Allowance;
 use host::export::{self, CUSTOM, NewExport};
 use host::storage::{Error, Pool, volumes};
 use shared_api::exports::Index;
-use volumes::{BackupPart, Base, Claim, Format, Incoming, Limits, Origin, Quota, Volume};
+use volumes::points::{Description, Format, Staging};
+use volumes::{BackupPart, Claim, Exchange, Limits, Origin, Quota, Volume};
 
 use crate::replicas::Link;
 use crate::restic::fill;
 use crate::rounds::Move;
 use crate::sandbox::{Sandbox, inside, run, sh};
-use crate::transfer::twin;
+use crate::transfer::{self, Sections, present_files, receive, twin};
 use crate::volumes::{claim, is_empty, pool, take_snapshot, volume};
 
 const ID: TemporaryId = TemporaryId::new(5);
@@ -65,19 +66,14 @@ async fn pools(sandbox: &Sandbox) -> [Pool; 2] {
     [pool(sandbox, "dir").await, pool(sandbox, "btrfs").await]
 }
 
-async fn send(pool: &Pool, name: &Volume, format: Format, base: Base) -> Result<Vec<u8>, Error> {
-    let outgoing = volumes::prepare(pool, name, &[None], ID).await.unwrap();
-    let mut data = Vec::new();
-    let sent = outgoing.send(format, base, &mut data).await;
-
-    outgoing.delete().await.unwrap();
-    sent.map(|()| data)
-}
-
-async fn receive(mut incoming: Incoming<'_>, data: &[u8]) -> Result<(), Error> {
-    let received = incoming.receive(&[None], ID, data).await;
-    incoming.delete().await.unwrap();
-    received
+/// Returns the points of these parts, for a receiver without files.
+async fn send(
+    pool: &Pool,
+    name: &Volume,
+    parts: &[Option<String>],
+    format: Format,
+) -> Vec<Sections> {
+    transfer::send(pool, name, parts, format, Description::default()).await
 }
 
 #[test]
@@ -99,7 +95,7 @@ fn snapshots_restores_and_copies_keep_flags() {
             assert_same(&root, &copied);
 
             run_in(&root, CHANGE);
-            volumes::restore_snapshot(pool, &name, "taken", None, ID).await.unwrap();
+            volumes::replace_volume(pool, &name, "taken", None, None, ID).await.unwrap();
             assert_same(&copied, &root);
 
             discard(pool, &copy).await;
@@ -118,26 +114,27 @@ fn moves_and_refreshes_keep_flags() {
             let [moved, copy] = [&name, &volume("c2")].map(|name| claim(to, name));
             let path = |claim: &Claim| claim.volume_name().path(&to.path());
 
-            let data = send(from, &name, Format::Tar, Base::default()).await.unwrap();
-            receive(Incoming::new(to, &copy, Format::Tar).unwrap(), &data).await.unwrap();
+            let points = send(from, &name, &[None], Format::Tar).await;
+            receive(Staging::new(to, &copy, &[None]).unwrap(), &points).await.unwrap();
             assert_same(&root, &path(&copy));
 
             let mut moving = Move::new(from, to, &moved, Format::Files);
             moving.round().await;
             run_in(&root, CHANGE);
-            moving.round().await;
+            moving.last_round().await.unwrap();
             moving.end().await;
             assert_same(&root, &path(&moved));
 
             let parts = [Some("refreshed".to_owned())];
-            let mut incoming = Incoming::new(to, &copy, Format::Files).unwrap();
-            let base = incoming.reuse(ID).await.unwrap();
-            let data = send(from, &name, Format::Files, base).await.unwrap();
-            incoming.receive(&parts, ID, &data[..]).await.unwrap();
-            incoming.delete().await.unwrap();
-            let activated =
-                volumes::activate_snapshot(to, copy.volume_name(), "refreshed", None, ID);
-            activated.await.unwrap();
+            let mut staging = Staging::new(to, &copy, &parts).unwrap();
+            let present = present_files(&mut staging).await;
+            let points = transfer::send(from, &name, &[None], Format::Files, present).await;
+            receive(staging, &points).await.unwrap();
+
+            let exchange = Exchange::of(to, copy.volume_name(), "refreshed", None);
+            let replaced =
+                volumes::replace_volume(to, copy.volume_name(), "refreshed", None, exchange, ID);
+            replaced.await.unwrap();
             assert_same(&root, &path(&copy));
 
             for (pool, claim) in [(to, &moved), (to, &copy), (from, &own)] {
@@ -178,13 +175,8 @@ fn btrfs_sends_no_volume_with_flags() {
 
         for (change, has_flags) in [("+d 500", true), ("-d 500", false), ("+a 3", true)] {
             run_in(&root, &format!("chattr {change}"));
-            let reason = volumes::find_unsendable(&pool, &name, &[None]).await.unwrap();
-            let sent = send(&pool, &name, Format::Changes, Base::default()).await;
-
-            for error in [reason, sent.err()] {
-                assert_eq!(matches!(error, Some(Error::FlaggedFiles)), has_flags, "{change}");
-                assert_eq!(error.is_some(), has_flags, "{change}: {error:?}");
-            }
+            let points = send(&pool, &name, &[None], Format::Btrfs).await;
+            assert_eq!(points[0][0].0.format != Format::Btrfs, has_flags, "{change}");
         }
     });
 }
@@ -237,13 +229,10 @@ fn exports_keep_flags_and_strangers_protect_no_files_of_the_daemon() {
             // A single volume arrives as a tarball, and one with a snapshot in sections.
             for parts in [&[None][..], &[Some("taken".to_owned()), None]] {
                 let copy = claim(pool, copy.volume_name());
-                let outgoing = volumes::prepare(pool, &name, parts, ID).await.unwrap();
-                let mut data = Vec::new();
-                outgoing.send(Format::Files, Base::default(), &mut data).await.unwrap();
+                let points = send(pool, &name, parts, Format::Files).await;
 
-                let mut foreign = Incoming::foreign(pool, &copy, Limits::default()).await.unwrap();
-                foreign.receive(parts, ID, &data[..]).await.unwrap();
-                foreign.delete().await.unwrap();
+                let foreign = Staging::foreign(pool, &copy, parts, Limits::default()).await;
+                receive(foreign.unwrap(), &points).await.unwrap();
                 check();
                 discard(pool, &copy).await;
             }
@@ -264,11 +253,14 @@ fn a_transfer_names_the_files_whose_flags_are_not_supported() {
             fill(from, &name, "touch plain locked; chattr +i locked").await;
             sh(&format!("mount -t ramfs none {}/.new", to.path().display()));
 
-            for format in [Format::Tar, Format::Files] {
+            take_snapshot(from, &name, "taken").await;
+
+            // A single volume arrives as a tarball, and one with a snapshot in sections.
+            for parts in [&[None][..], &[Some("taken".to_owned()), None]] {
                 let copy = claim(to, &name);
-                let data = send(from, &name, format, Base::default()).await.unwrap();
-                let error =
-                    receive(Incoming::new(to, &copy, format).unwrap(), &data).await.unwrap_err();
+                let points = send(from, &name, parts, Format::Files).await;
+                let staging = Staging::new(to, &copy, parts).unwrap();
+                let error = receive(staging, &points).await.unwrap_err();
 
                 assert!(
                     matches!(&error, Error::LostAttributes(names) if names == "\"./locked\""),

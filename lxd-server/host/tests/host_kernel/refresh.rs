@@ -5,11 +5,12 @@ use std::path::PathBuf;
 
 use base::id::{SnapshotId, TemporaryId};
 use host::storage::{Pool, volumes};
-use volumes::{Base, Claim, Format, Incoming, Limits, Origin, temporary};
+use volumes::points::{Format, Staging, keeping_cache};
+use volumes::{Claim, Exchange, Limits, Origin, temporary};
 
 use crate::mapper::Mapper;
 use crate::sandbox::{Sandbox, inside, run};
-use crate::transfer::{contents, sh, twin};
+use crate::transfer::{Sections, contents, present_files, receive, send, sh, twin};
 use crate::volumes::{claim, is_empty, pool, take_snapshot, volume};
 
 const ID: TemporaryId = TemporaryId::new(10);
@@ -46,36 +47,31 @@ impl Pair {
         sh(&self.original, line, &self.original);
     }
 
-    /// Receives new snapshots and then the files, and returns their temporary names. `meanwhile` gets the stream before it
-    /// arrives.
+    /// Receives new snapshots and then the files, and returns their temporary names. `meanwhile` gets the last section
+    /// before it arrives.
     async fn receive(
         &self,
         snapshots: &[&str],
         meanwhile: impl FnOnce(&mut Vec<u8>),
     ) -> Result<Vec<String>, String> {
         let Self { from, to, .. } = self;
-        let format = Format::Files;
         // The checksums of a file are only kept once the clock of the file system has advanced.
         run("sleep", &["0.05"]);
         let parts = snapshots.iter().map(|name| Some((*name).to_owned())).chain([None]);
         let name = volume("c1");
         let parts = Vec::from_iter(parts);
-        let mut data = Vec::new();
         let names = Vec::from_iter(parts.iter().map(|_| temporary(SnapshotId::random())));
         let claim = Claim::snapshots(to, &name, &names).unwrap();
-        let incoming = Incoming::foreign(to, &claim, Limits::default());
-        let mut incoming = match self.is_foreign {
-            true => incoming.await.unwrap(),
-            false => Incoming::new(to, &claim, format).unwrap(),
-        };
-        let base = Base::decode(&incoming.reuse(ID).await.unwrap().encode()).unwrap();
-        let outgoing = volumes::prepare(from, &name, &parts, ID).await.unwrap();
-        outgoing.send(format, base, &mut data).await.unwrap();
-        meanwhile(&mut data);
         let received = Vec::from_iter(names.iter().cloned().map(Some));
-        let received = incoming.receive(&received, ID, &data[..]).await;
-        outgoing.delete().await.unwrap();
-        incoming.delete().await.unwrap();
+        let mut staging = match self.is_foreign {
+            true => Staging::foreign(to, &claim, &received, Limits::default()).await.unwrap(),
+            false => Staging::new(to, &claim, &received).unwrap(),
+        };
+
+        let present = present_files(&mut staging).await;
+        let mut points: Vec<Sections> = send(from, &name, &parts, Format::Files, present).await;
+        meanwhile(&mut points.iter_mut().flatten().last().unwrap().1);
+        let received = receive(staging, &points).await;
         if received.is_err() {
             claim.discard(to, ID).await.unwrap();
         }
@@ -89,8 +85,12 @@ impl Pair {
         let before = bytes_read();
         let mut names = self.receive(snapshots, |_| ()).await.unwrap();
         let files = names.pop().unwrap();
-        volumes::activate_snapshot(to, &name, &files, None, ID).await.unwrap();
-        volumes::delete_snapshot(to, &name, &files, ID).await.unwrap();
+        let replace = async {
+            let exchange = Exchange::of(to, &name, &files, None);
+            volumes::replace_volume(to, &name, &files, None, exchange, ID).await.unwrap();
+            volumes::delete_snapshot(to, &name, &files, ID).await.unwrap();
+        };
+        Box::pin(keeping_cache(to, &name, replace)).await;
         for (old, new) in names.iter().zip(snapshots) {
             volumes::rename_snapshot(to, &name, old, new).await.unwrap();
         }
@@ -147,7 +147,7 @@ async fn later_refreshes_only_read_changed_files(sandbox: Sandbox, is_foreign: b
         pair.refresh(&["s1"]).await;
         let snapshot = |pool: &Pool| contents(&name.snapshots_path(&pool.path()).join("s1"));
         assert_eq!(snapshot(&pair.to), snapshot(&pair.from));
-        volumes::restore_snapshot(&pair.from, &name, "s1", None, ID).await.unwrap();
+        volumes::replace_volume(&pair.from, &name, "s1", None, None, ID).await.unwrap();
         pair.refresh(&[]).await;
 
         for pool in [&pair.from, &pair.to] {
@@ -218,9 +218,11 @@ async fn refreshes_of_directories_are_completed_after_a_crash(sandbox: Sandbox, 
     let name = volume("c1");
     let files = pair.receive(&[], |_| ()).await.unwrap().remove(0);
     // The daemon ends after the exchange, before the snapshot is deleted.
-    let snapshot = name.snapshots_path(&pair.to.path()).join(&files);
-    sh(&pair.to.path(), "rm -r containers/c1; cp -al \"$1\" containers/c1", &snapshot);
-    volumes::activate_snapshot(&pair.to, &name, &files, None, ID).await.unwrap();
+    let exchange = Exchange::of(&pair.to, &name, &files, None);
+    for _ in 0..2 {
+        volumes::replace_volume(&pair.to, &name, &files, None, exchange, ID).await.unwrap();
+    }
+    volumes::delete_snapshot(&pair.to, &name, &files, ID).await.unwrap();
     assert_eq!(contents(&pair.copy), contents(&pair.original));
 }
 

@@ -8,14 +8,13 @@ use std::path::{Path, PathBuf};
 
 use base::id::{InstanceId, PointId, TemporaryId};
 use host::storage::{self, Error, Pool, found, volumes};
-use tokio::io::AsyncReadExt;
 use volumes::Origin;
-use volumes::replica::{self, Capture, Format, SectionHeader, Source, Store};
+use volumes::points::{self, Capture, Format, Source, Store};
 
 use crate::contents::{AWKWARD, Fixture, kept, snapshot};
 use crate::mapper::Mapper;
 use crate::sandbox::{Sandbox, inside, sh};
-use crate::transfer::twin;
+use crate::transfer::{self, Sections, twin};
 use crate::volumes::{claim, pool, take_snapshot, volume};
 
 const INSTANCE: InstanceId = InstanceId::new(7);
@@ -27,8 +26,6 @@ pub(crate) struct Link<'a> {
     pub(crate) from: &'a Pool,
     pub(crate) to: &'a Pool,
 }
-
-type Sections = Vec<(SectionHeader, Vec<u8>)>;
 
 impl Link<'_> {
     async fn begin(self, source: Source, number: i64, base: Option<i64>) -> Capture {
@@ -73,8 +70,8 @@ impl Link<'_> {
 
     pub(crate) async fn clear(self) {
         for pool in [self.from, self.to] {
-            replica::delete(pool, INSTANCE, &[]).await.unwrap();
-            assert_eq!(replica::instances(pool).await.unwrap(), []);
+            points::delete(pool, INSTANCE, &[]).await.unwrap();
+            assert_eq!(points::instances(pool).await.unwrap(), []);
         }
     }
 }
@@ -88,23 +85,9 @@ fn point(number: i64) -> PointId {
 }
 
 async fn record(mut capture: Capture) -> Sections {
-    let mut sections = Vec::new();
-    while let Some(part) = capture.next_live() {
-        sections.push((part, section(&mut capture).await));
-    }
-    capture.prepare().await.unwrap();
-    sections.push((capture.fix().await.unwrap(), section(&mut capture).await));
+    let sections = transfer::record(&mut capture).await.unwrap();
     capture.finish().await.unwrap();
     sections
-}
-
-async fn section(capture: &mut Capture) -> Vec<u8> {
-    let (to, mut from) = tokio::io::duplex(1 << 16);
-    let mut data = Vec::new();
-    let (sent, read) = tokio::join!(capture.send(to), from.read_to_end(&mut data));
-    sent.unwrap();
-    read.unwrap();
-    data
 }
 
 /// Creates the volume `c1` with the file `large` of one MiB.
@@ -170,8 +153,8 @@ fn native_points_are_bases_in_both_directions() {
         let [_, _, from, to] = &pools(&sandbox).await;
         let link = Link { from, to };
         let root = create(from).await;
-        let mut capture = link.begin(Source::Volume(volume("c1")), 1, None).await;
-        assert_eq!((capture.part.format, capture.next_live()), (Format::Btrfs, None));
+        let capture = link.begin(Source::Volume(volume("c1")), 1, None).await;
+        assert_eq!((capture.header.format, capture.wants_live_pass()), (Format::Btrfs, false));
         assert!(!capture.needs_pause() && link.round(1, None).await > 1 << 20);
         take_snapshot(from, &volume("c1"), "s1").await;
         fs::write(root.join("new"), "data").unwrap();
@@ -182,7 +165,7 @@ fn native_points_are_bases_in_both_directions() {
         other.fix().await.unwrap();
         link.deliver(&record(link.begin(source, 9, Some(2)).await).await).await.unwrap();
         assert!(link.replica(9).join("large").exists() && !link.replica(9).join("new").exists());
-        assert!(section(&mut other).await.len() < 2000);
+        assert!(transfer::section(&mut other).await.unwrap().1.len() < 2000);
         other.finish().await.unwrap();
         assert_eq!(store(from).points().unwrap(), [point(1), point(2)]);
 
@@ -209,14 +192,15 @@ fn restores_and_new_subvolumes_are_changes() {
         take_snapshot(from, &volume("c1"), "s1").await;
         link.round(1, None).await;
         assert!(link.is_unchanged(1).await);
-        volumes::restore_snapshot(from, &volume("c1"), "s1", None, TEMPORARY).await.unwrap();
+        volumes::replace_volume(from, &volume("c1"), "s1", None, None, TEMPORARY).await.unwrap();
         assert!(!link.is_unchanged(1).await);
         link.round(2, Some(1)).await;
         assert!(link.is_unchanged(2).await);
 
         let mut late = link.begin(Source::Volume(volume("c1")), 3, Some(2)).await;
         sh(&format!("btrfs subvolume create {}/nested", root.display()));
-        assert!(late.fix().await.is_err() && !store(from).can_send_from(point(3)));
+        assert!(matches!(transfer::record(&mut late).await, Err(Error::NestedSubvolume(_))));
+        assert!(!store(from).can_send_from(point(3)));
         assert!(!link.is_unchanged(2).await);
         let sections = link.record(4, Some(2)).await;
         assert_eq!((sections[0].0.format, sections[0].0.base), (Format::Files, None));
@@ -348,7 +332,7 @@ fn pools_in_directories_are_deleted_with_their_replicas() {
                 assert_eq!(found::endangered(&inner).await, None);
                 storage::delete(&inner).await.unwrap();
                 fs::remove_dir(source).unwrap();
-                replica::delete(&whole, INSTANCE, &[]).await.unwrap();
+                points::delete(&whole, INSTANCE, &[]).await.unwrap();
             }
         },
     );

@@ -8,15 +8,16 @@ use base::limits::TREE_DEPTH_MAX;
 use host::storage::{Error, Pool, volumes};
 use rustix::fs::{Mode, OFlags};
 use tokio::io::AsyncReadExt;
-use volumes::{ChangedRanges, Claim, Format, Incoming, Origin, Round, Sent};
+use volumes::points::{Description, Format, Series, Source, Staging};
+use volumes::{ChangedRanges, Claim, Origin, Volume};
 
 use crate::mapper::Mapper;
 use crate::refresh::{bytes_read, dir_pool};
 use crate::sandbox::{Sandbox, inside};
-use crate::transfer::{ROUNDS, contents, sh, twin};
+use crate::transfer::{ROUNDS, Sections, bytes, contents, record, sh, stage, twin};
 use crate::volumes::{claim, is_empty, pool, volume};
 
-const ALL_FORMATS: [Format; 2] = [Format::Files, Format::Changes];
+const ALL_FORMATS: [Format; 2] = [Format::Files, Format::Btrfs];
 /// Creates a large file, and waits until its version is reliable.
 const CREATE_DISK: &str = "head -c 16M /dev/urandom >disk; sleep 0.05";
 const CHANGE_DISK: &str = "head -c 1M /dev/urandom | dd of=disk bs=1M seek=5 conv=notrunc";
@@ -27,69 +28,76 @@ pub(crate) struct Move<'a> {
     to: &'a Pool,
     copy: &'a Claim,
     format: Format,
-    /// The parts and the reported ranges of the next round.
-    pub(crate) parts: Vec<Option<String>>,
+    /// The snapshots and the reported ranges of the next round.
+    snapshots: Vec<String>,
     ranges: ChangedRanges,
-    /// The rounds that were sent.
-    rounds: i64,
-    sent: Sent,
-    incoming: Incoming<'a>,
+    series: Series,
+    staging: Staging<'a>,
+    /// Whether the copy has its name.
+    is_complete: bool,
 }
 
 impl<'a> Move<'a> {
     pub(crate) fn new(from: &'a Pool, to: &'a Pool, copy: &'a Claim, format: Format) -> Self {
+        Self::with_snapshots(from, to, copy, format, Vec::new())
+    }
+
+    pub(crate) fn with_snapshots(
+        from: &'a Pool,
+        to: &'a Pool,
+        copy: &'a Claim,
+        format: Format,
+        snapshots: Vec<String>,
+    ) -> Self {
+        let names = Vec::from_iter(snapshots.iter().cloned().map(Some).chain([None]));
         Self {
             from,
             to,
             copy,
             format,
-            parts: vec![None],
+            snapshots,
             ranges: ChangedRanges::default(),
-            rounds: 0,
-            sent: Sent::default(),
-            incoming: Incoming::new(to, copy, format).unwrap(),
+            series: Series::new(from, copy.volume_name(), format, Description::default()),
+            staging: Staging::new(to, copy, &names).unwrap(),
+            is_complete: false,
         }
     }
 
     /// Runs a round with the volume in use, and returns the bytes that were sent.
     pub(crate) async fn round(&mut self) -> usize {
-        let round = Round::begin(self.from, self.copy.volume_name()).await.unwrap();
-        let data = self.send(round).await;
-        self.receive(&data).await.unwrap();
-        data.len()
+        let points = self.send(Source::Ahead).await;
+        stage(&mut self.staging, &points).await.unwrap();
+        bytes(&points)
+    }
+
+    /// Runs the round after the stop, and activates the copy.
+    pub(crate) async fn last_round(&mut self) -> Result<usize, Error> {
+        let points = self.send(Source::Stopped).await;
+        stage(&mut self.staging, &points).await?;
+        self.staging.activate().await?;
+
+        self.is_complete = true;
+        Ok(bytes(&points))
     }
 
     pub(crate) async fn end(self) {
-        self.sent.delete().await.unwrap();
-        self.incoming.delete().await.unwrap();
+        self.series.delete().await.unwrap();
+        self.staging.delete().await.unwrap();
         assert!([self.from, self.to].iter().all(|pool| is_empty(&pool.path().join(".new"))));
     }
 
-    async fn last_round(&mut self) -> Result<usize, Error> {
-        let data = self.send(Round::Last).await;
-        self.receive(&data).await.map(|()| data.len())
-    }
-
-    async fn send(&mut self, round: Round) -> Vec<u8> {
-        self.rounds += 1;
-        let id = TemporaryId::new(self.rounds);
-        let outgoing = volumes::prepare(self.from, self.copy.volume_name(), &self.parts, id).await;
-        self.sent.push(outgoing.unwrap()).await.unwrap();
-        self.sent.report(mem::take(&mut self.ranges));
-
-        let mut data = Vec::new();
-        self.sent.send(round, self.format, &mut data).await.unwrap();
-        data
-    }
-
-    async fn receive(&mut self, data: &[u8]) -> Result<(), Error> {
-        let id = TemporaryId::new(self.rounds);
-        let parts = mem::replace(&mut self.parts, vec![None]);
-
-        match self.rounds {
-            1 => self.incoming.receive(&parts, id, data).await,
-            _ => self.incoming.update(id, data).await,
+    async fn send(&mut self, state: fn(Volume) -> Source) -> Vec<Sections> {
+        let name = self.copy.volume_name();
+        let mut points = Vec::new();
+        for snapshot in mem::take(&mut self.snapshots) {
+            let capture = self.series.next(Source::Snapshot(name.clone(), snapshot), false).await;
+            points.push(record(capture.unwrap()).await.unwrap());
         }
+
+        let capture = self.series.next(state(name.clone()), false).await.unwrap();
+        capture.report(mem::take(&mut self.ranges));
+        points.push(record(capture).await.unwrap());
+        points
     }
 
     fn root(&self, pool: &Pool) -> PathBuf {
@@ -102,8 +110,15 @@ impl<'a> Move<'a> {
     }
 
     fn assert_same(&self) {
-        let [original, copy] = [self.from, self.to].map(|pool| contents(&self.root(pool)));
+        let copy = if self.is_complete { self.root(self.to) } else { self.staged() };
+        let [original, copy] = [self.root(self.from), copy].map(|root| contents(&root));
         assert_eq!(copy, original, "{} as {:?}", self.from.driver, self.format);
+    }
+
+    /// Returns the only point that the receiver keeps.
+    fn staged(&self) -> PathBuf {
+        let found = sh(&self.to.path(), "echo $PWD/.new/*/*", &self.to.path());
+        found.trim().into()
     }
 }
 
@@ -119,7 +134,9 @@ async fn for_pool(from: Pool, formats: &[Format], test: &impl AsyncFn(&mut Move)
     let id = TemporaryId::new(100);
     let to = twin(&from).await;
 
-    for format in formats.iter().filter(|format| from.driver == "btrfs" || !format.lacks_nested()) {
+    for format in
+        formats.iter().filter(|format| from.driver == "btrfs" || **format == Format::Files)
+    {
         let [original, copy] = [&from, &to].map(|pool| claim(pool, &volume("c1")));
         volumes::create_volume(&from, &original, Origin::Empty, id).await.unwrap();
 
@@ -161,7 +178,24 @@ fn last_round_only_has_the_changed_blocks() {
             assert!(moving.last_round().await.unwrap() < 1100 << 10);
             moving.assert_same();
         };
-        for_each(&sandbox, &[Format::Files, Format::Changes], test).await;
+        for_each(&sandbox, &[Format::Files, Format::Btrfs], test).await;
+    });
+}
+
+#[test]
+fn a_subvolume_that_appears_during_a_move_needs_no_full_copy() {
+    let test = "rounds::a_subvolume_that_appears_during_a_move_needs_no_full_copy";
+    inside(test, |sandbox| async move {
+        let test = async |moving: &mut Move| {
+            moving.change(CREATE_DISK);
+            moving.round().await;
+
+            moving.change("btrfs subvolume create nested; echo data >nested/file");
+            assert!(moving.round().await < 100 << 10);
+            moving.last_round().await.unwrap();
+            moving.assert_same();
+        };
+        for_pool(pool(&sandbox, "btrfs").await, &[Format::Btrfs], &test).await;
     });
 }
 
@@ -238,13 +272,12 @@ fn missing_round_fails_the_move() {
         let test = async |moving: &mut Move| {
             moving.round().await;
             moving.change("echo data >lost; sleep 0.05");
-            let round = Round::begin(moving.from, moving.copy.volume_name()).await.unwrap();
-            moving.send(round).await;
+            moving.send(Source::Ahead).await;
 
             let error = moving.last_round().await.unwrap_err().to_string();
             assert!(error.contains("did not arrive"), "{error}");
         };
-        for_each(&sandbox, &[Format::Files], test).await;
+        for_each(&sandbox, &ALL_FORMATS, test).await;
     });
 }
 
@@ -270,11 +303,10 @@ fn write_during_the_last_round_fails_the_move() {
         let test = async |moving: &mut Move| {
             moving.change(CREATE_DISK);
             let root = moving.root(moving.from);
-            let name = moving.copy.volume_name();
-            let outgoing =
-                volumes::prepare(moving.from, name, &[None], TemporaryId::new(1)).await.unwrap();
-            let is_copy = outgoing.is_copy();
-            moving.sent.push(outgoing).await.unwrap();
+            let is_copy = moving.from.driver != "dir";
+            let source = Source::Stopped(moving.copy.volume_name().clone());
+            let capture = moving.series.next(source, false).await.unwrap();
+            capture.fix().await.unwrap();
 
             let (to, mut from) = tokio::io::duplex(1 << 16);
             let disturb = async {
@@ -282,8 +314,7 @@ fn write_during_the_last_round_fails_the_move() {
                 sh(&root, CHANGE_DISK, &root);
                 from.read_to_end(&mut Vec::new()).await.unwrap();
             };
-            let (sent, ()) =
-                tokio::join!(moving.sent.send(Round::Last, moving.format, to), disturb);
+            let (sent, ()) = tokio::join!(capture.send(to), disturb);
             assert_eq!(sent.is_ok(), is_copy, "{sent:?}");
         };
         for_each(&sandbox, &[Format::Files], test).await;

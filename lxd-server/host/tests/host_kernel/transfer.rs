@@ -5,9 +5,10 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 use base::id::TemporaryId;
-use host::storage::{Pool, volumes};
-use tokio::io::AsyncReadExt;
-use volumes::{Base, Claim, Format, Incoming, Origin, Quota};
+use base::limits::TREE_DEPTH_MAX;
+use host::storage::{Error, Pool, volumes};
+use volumes::points::{Capture, Description, Format, SectionHeader, Series, Source, Staging};
+use volumes::{Claim, Origin, Quota, Volume};
 
 use crate::images::{describe, unified};
 use crate::refresh::dir_pool;
@@ -17,22 +18,95 @@ use crate::volumes::{IMAGE, claim, is_empty, pool, take_snapshot, volume};
 /// An access control list that allows the user 1234 to read.
 const ACL: &str = "--value=0x0200000001000700ffffffff02000400d204000004000500ffffffff10000500ffffffff20000500ffffffff";
 
-/// Sends the snapshot `s1` and the volume `c1`. Only the first `limit` bytes arrive.
-async fn transfer(from: &Pool, to: &Pool, limit: u64) -> Result<(), String> {
-    let format = Format::between(&from.driver, to);
+/// The sections of a point.
+pub(crate) type Sections = Vec<(SectionHeader, Vec<u8>)>;
+
+/// Takes the steps of a round, without a pause.
+pub(crate) async fn record(capture: &mut Capture) -> Result<Sections, Error> {
+    let mut sections = Vec::new();
+    while capture.wants_live_pass() {
+        sections.push(section(capture).await?);
+    }
+
+    capture.prepare().await?;
+    Box::pin(capture.fix()).await?;
+    while capture.is_fixed() {
+        sections.push(section(capture).await?);
+    }
+
+    sections.retain(|(_, data)| !data.is_empty());
+    Ok(sections)
+}
+
+pub(crate) async fn section(capture: &mut Capture) -> Result<(SectionHeader, Vec<u8>), Error> {
+    let header = capture.header;
+    let mut data = Vec::new();
+    capture.send(&mut data).await.map(|()| (header, data))
+}
+
+/// Returns the points of these snapshots of a stopped volume, and for `None` that of the volume.
+pub(crate) async fn send(
+    pool: &Pool,
+    volume: &Volume,
+    parts: &[Option<String>],
+    accepted: Format,
+    present: Description,
+) -> Vec<Sections> {
+    let mut series = Series::new(pool, volume, accepted, present);
+    let mut points = Vec::new();
+
+    for (number, part) in (1..).zip(parts) {
+        let source = match part {
+            Some(snapshot) => Source::Snapshot(volume.clone(), snapshot.clone()),
+            None => Source::Stopped(volume.clone()),
+        };
+        let capture = series.next(source, number == parts.len()).await.unwrap();
+        points.push(record(capture).await.unwrap());
+    }
+
+    series.delete().await.unwrap();
+    points
+}
+
+pub(crate) async fn stage(staging: &mut Staging<'_>, points: &[Sections]) -> Result<(), Error> {
+    for sections in points {
+        for (header, data) in sections {
+            Box::pin(staging.receive(*header, &data[..])).await?;
+        }
+        Box::pin(staging.complete()).await?;
+    }
+    Ok(())
+}
+
+/// Stages points, activates the last one, and ends the transfer.
+pub(crate) async fn receive(mut staging: Staging<'_>, points: &[Sections]) -> Result<(), Error> {
+    let received = match stage(&mut staging, points).await {
+        Ok(()) => Box::pin(staging.activate()).await,
+        failed => failed,
+    };
+    staging.delete().await.unwrap();
+    received
+}
+
+/// Describes the present files as a sender gets them.
+pub(crate) async fn present_files(staging: &mut Staging<'_>) -> Description {
+    Description::decode(&Box::pin(staging.describe()).await.unwrap().encode()).unwrap()
+}
+
+pub(crate) fn bytes(points: &[Sections]) -> usize {
+    points.iter().flatten().map(|(_, data)| data.len()).sum()
+}
+
+/// Sends the snapshot `s1` and the volume `c1`. Only the first `limit` bytes of each section arrive.
+async fn transfer(from: &Pool, to: &Pool, limit: usize) -> Result<(), String> {
     let parts = [Some("s1".to_owned()), None];
-    let (input, output) = tokio::io::duplex(1 << 16);
-    let outgoing =
-        volumes::prepare(from, &volume("c1"), &parts, TemporaryId::new(10)).await.unwrap();
-    let send = outgoing.send(format, Base::default(), input);
     let copy = claim(to, &volume("c2"));
-    let mut incoming = Incoming::new(to, &copy, format).unwrap();
-    let receive = incoming.receive(&parts, TemporaryId::new(10), output.take(limit));
-    let (sent, received) = tokio::join!(send, receive);
-    outgoing.delete().await.unwrap();
-    incoming.delete().await.unwrap();
-    received.map_err(|error| error.to_string())?;
-    sent.map_err(|error| error.to_string())
+    let staging = Staging::new(to, &copy, &parts).unwrap();
+
+    let format = staging.best_format();
+    let mut points = send(from, &volume("c1"), &parts, format, Description::default()).await;
+    points.iter_mut().flatten().for_each(|(_, data)| data.truncate(limit));
+    receive(staging, &points).await.map_err(|error| error.to_string())
 }
 
 #[test]
@@ -65,12 +139,12 @@ fn volumes_keep_their_contents_between_all_pools() {
                 // A pool does not send to itself, but other members have pools of the same driver.
                 let to = if from.name == to.name { twin(to).await } else { to.clone() };
                 let context = format!("{} to {}", from.name, to.name);
-                let error = transfer(from, &to, 5000).await.unwrap_err();
+                let error = transfer(from, &to, 500).await.unwrap_err();
                 assert!(error == "The data did not arrive completely", "{context}: {error}");
                 volumes::delete_snapshots(&to, &volume("c2"), TemporaryId::new(4)).await.unwrap();
                 assert!(is_empty(&to.path().join(".new")) && is_empty(&from.path().join(".new")));
 
-                transfer(from, &to, u64::MAX).await.unwrap();
+                transfer(from, &to, usize::MAX).await.unwrap();
                 let [old, new] = [(from, "c1"), (&to, "c2")].map(|(pool, name)| {
                     let volume = pool.path().join("containers").join(name).join("rootfs");
                     let snapshot = pool.path().join("containers-snapshots").join(name).join("s1");
@@ -145,7 +219,9 @@ async fn check_refreshes(sandbox: Sandbox) {
             let part = parts.len().to_string();
             take_snapshot(from, &name, &part).await;
             assert_eq!(refresh(from, to, &[Some(part.clone())]).await >> 20, blocks, "{changes}");
-            volumes::restore_snapshot(to, &name, &part, None, TemporaryId::new(3)).await.unwrap();
+            volumes::replace_volume(to, &name, &part, None, None, TemporaryId::new(3))
+                .await
+                .unwrap();
             assert_eq!(contents(&copy), contents(&original), "{changes}");
             volumes::delete_snapshots(to, &name, TemporaryId::new(4)).await.unwrap();
             parts.push(Some(part));
@@ -167,18 +243,13 @@ async fn check_refreshes(sandbox: Sandbox) {
 
 /// Adds snapshots of `c1` to its copy, and returns the length of the stream.
 async fn refresh(from: &Pool, to: &Pool, parts: &[Option<String>]) -> usize {
-    let format = Format::Files;
     let name = volume("c1");
-    let mut data = Vec::new();
     let claim = Claim::snapshots(to, &name, parts.iter().flatten()).unwrap();
-    let mut incoming = Incoming::new(to, &claim, format).unwrap();
-    let base = Base::decode(&incoming.reuse(TemporaryId::new(10)).await.unwrap().encode()).unwrap();
-    let outgoing = volumes::prepare(from, &name, parts, TemporaryId::new(10)).await.unwrap();
-    outgoing.send(format, base, &mut data).await.unwrap();
-    incoming.receive(parts, TemporaryId::new(10), &data[..]).await.unwrap();
-    outgoing.delete().await.unwrap();
-    incoming.delete().await.unwrap();
-    data.len()
+    let mut staging = Staging::new(to, &claim, parts).unwrap();
+
+    let points = send(from, &name, parts, Format::Files, present_files(&mut staging).await).await;
+    receive(staging, &points).await.unwrap();
+    bytes(&points)
 }
 
 #[test]
@@ -192,22 +263,88 @@ fn a_volume_in_use_is_sent_ahead_of_its_last_changes() {
         let root = root.unwrap();
         sh(&root, "head -c 8M /dev/urandom >large; echo >gone", &root);
 
-        let stream = sandbox.scratch().join("stream");
-        let file = tokio::fs::File::create(&stream).await.unwrap();
-        let outgoing = volumes::prepare(&from, &name, &[None], id).await.unwrap();
-        let mut sending = outgoing.begin(Format::Files, Base::default(), file).await.unwrap();
-        sending.send_ahead().await.unwrap();
-        let ahead = fs::metadata(&stream).unwrap().len();
+        let mut series = Series::new(&from, &name, Format::Files, Description::default());
+        let capture = series.next(Source::Volume(name.clone()), true).await.unwrap();
+        let mut sections = vec![section(capture).await.unwrap()];
 
         sh(&root, "echo x | dd of=large bs=1M seek=2 conv=notrunc; rm gone; echo >new", &root);
-        sending.finish().await.unwrap();
-        let data = fs::read(&stream).unwrap();
-        assert!(ahead > 8 << 20 && data.len() as u64 - ahead < 100 << 10, "{ahead}");
+        sections.extend(record(capture).await.unwrap());
+        let [ahead, last] = [0, 1].map(|number| sections[number].1.len());
+        assert!(ahead > 8 << 20 && last < 100 << 10, "{ahead}, {last}");
 
         let copy = claim(&to, &name);
-        let mut incoming = Incoming::new(&to, &copy, Format::Files).unwrap();
-        incoming.receive(&[None], id, &data[..]).await.unwrap();
+        receive(Staging::new(&to, &copy, &[None]).unwrap(), &[sections]).await.unwrap();
         assert_eq!(contents(&name.path(&to.path())), contents(&root));
+    });
+}
+
+#[test]
+fn a_volume_in_use_that_is_too_large_to_compare_is_copied() {
+    let test = "transfer::a_volume_in_use_that_is_too_large_to_compare_is_copied";
+    inside(test, |sandbox| async move {
+        let id = TemporaryId::new(10);
+        let name = volume("c1");
+        let from = pool(&sandbox, "dir").await;
+        let to = twin(&from).await;
+        let root = volumes::create_volume(&from, &claim(&from, &name), Origin::Empty, id).await;
+        let root = root.unwrap();
+
+        // The tree first grows after a live pass, and is then too large from the beginning.
+        for copy in [volume("late"), volume("early")] {
+            let mut series = Series::new(&from, &name, Format::Files, Description::default());
+            let capture = series.next(Source::Volume(name.clone()), true).await.unwrap();
+            let mut sections = vec![section(capture).await.unwrap()];
+            sections.retain(|(_, data)| !data.is_empty());
+
+            sh(&root, &format!("echo $$ >file; mkdir -p {}", "d/".repeat(TREE_DEPTH_MAX)), &root);
+            sections.extend(record(capture).await.unwrap());
+            series.delete().await.unwrap();
+
+            let claim = claim(&to, &copy);
+            receive(Staging::new(&to, &claim, &[None]).unwrap(), &[sections]).await.unwrap();
+            assert_eq!(contents(&copy.path(&to.path())), contents(&root));
+        }
+    });
+}
+
+#[test]
+fn a_stopped_directory_leaves_a_pool_that_is_read_only() {
+    inside("transfer::a_stopped_directory_leaves_a_pool_that_is_read_only", |sandbox| async move {
+        let id = TemporaryId::new(10);
+        let name = volume("c1");
+        let from = dir_pool(&sandbox, "ext4").await;
+        let to = pool(&sandbox, "dir").await;
+        let root = volumes::create_volume(&from, &claim(&from, &name), Origin::Empty, id).await;
+        let root = root.unwrap();
+        sh(&root, "echo data >file", &root);
+        take_snapshot(&from, &name, "s1").await;
+
+        sh(&root, "mount -o remount,ro \"$1\"", &sandbox.scratch().join("ext4/mount"));
+        transfer(&from, &to, usize::MAX).await.unwrap();
+        assert_eq!(contents(&volume("c2").path(&to.path())), contents(&root));
+    });
+}
+
+#[test]
+fn the_start_of_a_pool_deletes_the_points_of_interrupted_transfers() {
+    let test = "transfer::the_start_of_a_pool_deletes_the_points_of_interrupted_transfers";
+    inside(test, |sandbox| async move {
+        let id = TemporaryId::new(10);
+        let name = volume("c1");
+        for pool in [pool(&sandbox, "dir").await, pool(&sandbox, "btrfs").await] {
+            volumes::create_volume(&pool, &claim(&pool, &name), Origin::Empty, id).await.unwrap();
+            let copy = claim(&pool, &volume("c2"));
+            let mut staging = Staging::new(&pool, &copy, &[None]).unwrap();
+
+            let mut series =
+                Series::new(&pool, &name, staging.best_format(), Description::default());
+            let capture = series.next(Source::Ahead(name.clone()), false).await.unwrap();
+            stage(&mut staging, &[record(capture).await.unwrap()]).await.unwrap();
+
+            assert!(!is_empty(&pool.path().join(".new")));
+            volumes::clean(&pool).await.unwrap();
+            assert!(is_empty(&pool.path().join(".new")));
+        }
     });
 }
 

@@ -89,7 +89,7 @@ fn volumes_are_created_copied_restored_and_deleted() {
                 .await
                 .unwrap();
             assert!(c4.join("rootfs/new").exists());
-            volumes::restore_snapshot(&pool, &volume("c2"), "s3", None, id(6)).await.unwrap();
+            volumes::replace_volume(&pool, &volume("c2"), "s3", None, None, id(6)).await.unwrap();
             let c2 = pool.path().join("containers/c2");
             assert_eq!(describe(&c2.join("rootfs")), original, "{driver}");
             fs::write(c2.join("rootfs/writable"), "").unwrap();

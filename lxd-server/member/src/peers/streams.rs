@@ -41,8 +41,6 @@ type Connection = (u64, DuplexStream);
 pub struct State {
     /// The streams that this member sends.
     pub streams: Streams,
-    /// The reasons for which streams of this member have recently ended early.
-    failures: Mutex<HashMap<TemporaryId, String>>,
 }
 
 impl FeatureState for State {}
@@ -109,36 +107,6 @@ pub fn offer(
             }
         }
     });
-}
-
-/// Keeps the reason for which a stream is about to end early, because its data cannot contain it.
-pub fn fail(ctx: &Context, id: TemporaryId, error: &Error) {
-    state(ctx).failures.lock().insert(id, error.message.clone());
-
-    let ctx = ctx.clone();
-    tokio::spawn(async move {
-        sleep(limits::TRANSFER_INTERRUPTION_MAX).await;
-        state(&ctx).failures.lock().remove(&id);
-    });
-}
-
-/// Returns the reason for which a stream of this member has ended early.
-pub fn own_failure(ctx: &Context, id: TemporaryId) -> Option<String> {
-    state(ctx).failures.lock().get(&id).cloned()
-}
-
-/// Returns the reason for which a stream has ended early, if its sender knows one. `None` stands for this member.
-pub async fn failure(
-    ctx: &Context,
-    sender: Option<&OtherMember>,
-    id: TemporaryId,
-) -> Option<Error> {
-    let Some(sender) = sender else { return own_failure(ctx, id).map(Error::invalid) };
-
-    let path = paths::internal_stream(id.get());
-    let reason = timeout(limits::PEER_TIMEOUT, sender.remote.get::<Option<String>>(&path)).await;
-    let error = Error::invalid(reason.ok()?.ok()??);
-    Some(error.prefix(format_args!("Member \"{}\" has failed to send the data", sender.name)))
 }
 
 /// Returns the data that a member offers. The stream is closed when the result is dropped.

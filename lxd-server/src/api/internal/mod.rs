@@ -25,7 +25,7 @@ use shared_api::paths;
 pub(super) fn routes() -> Router {
     let recovery = get(recover::get).post(recover::post);
     let floating = post(floating::examine).put(floating::follow);
-    let stream = get(streams::failure).post(streams::connect).delete(streams::close);
+    let stream = post(streams::connect).delete(streams::close);
     let usage = post(usage::answer).put(usage::store);
     let routes = Router::new(Scope::Server)
         .route(paths::INTERNAL_ENCRYPTION, get(encryption::get).needs(Action::Coordinate))

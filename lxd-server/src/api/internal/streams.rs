@@ -6,7 +6,7 @@ use base::id::TemporaryId;
 use tokio_util::io::ReaderStream;
 
 use crate::http::extract::{Body, Path};
-use crate::http::respond::{Empty, Sync};
+use crate::http::respond::Empty;
 use lxd_member::context::Context;
 use lxd_member::error::Result;
 use lxd_member::peers::streams;
@@ -20,14 +20,6 @@ pub(super) async fn connect(
 ) -> Result<HttpBody> {
     let data = streams::state(&ctx).streams.connect(id, position.offset).await?;
     Ok(HttpBody::from_stream(ReaderStream::with_capacity(data, CHUNK_BYTES)))
-}
-
-/// Returns the reason for which a stream has ended early, if it is known.
-pub(super) async fn failure(
-    State(ctx): State<Context>,
-    Path(id): Path<TemporaryId>,
-) -> Sync<Option<String>> {
-    Sync(streams::own_failure(&ctx, id))
 }
 
 pub(super) async fn close(State(ctx): State<Context>, Path(id): Path<TemporaryId>) -> Empty {

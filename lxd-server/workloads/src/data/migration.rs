@@ -1,24 +1,26 @@
 //! The protocol of copies between clusters, for instances and custom volumes. Neither side trusts the other.
 //!
 //! The receiver states its `Wish`, and the sender describes a locked volume in an `Offer`. The receiver then requests that
-//! volume and the attached ones with the checksums of its files, and gets the same stream as a member would. The sender
+//! volume and the attached ones with the checksums of its files, and gets the same rounds as a member would. The sender
 //! only succeeds when the receiver has confirmed that the copy is durable, because a move deletes the original afterwards.
 
 use super::link::{self, Connector, Link, malformed};
-use super::transfer::{LocalVolume, Receiver, Stream, parts};
-use base::id::{TemporaryId, VolumeId};
+use super::reading::{LocalVolume, parts};
+use super::transfer::Outgoing;
+use super::transfer::frames::{self, Frames};
+use base::id::VolumeId;
 use base::limits;
 use futures::future::BoxFuture;
 use host::export;
 use host::storage::Pool;
-use host::storage::volumes::{Base, Claim, Format, Incoming, Limits};
+use host::storage::volumes::points::{Description, Format, Staging};
+use host::storage::volumes::{Claim, Limits};
 use lxd_member::access::Caller;
 use lxd_member::context::Context;
 use lxd_member::error::{Error, Result};
 use lxd_member::operations::{Metadata, NewOperation};
-use lxd_member::peers::bandwidth::{self, Data};
+use lxd_member::peers::bandwidth;
 use lxd_member::peers::dial::Dialer;
-use lxd_member::peers::streams::CHUNK_BYTES;
 use lxd_resources::model::errors::host_error;
 use serde::{Deserialize, Serialize};
 use shared_api::config::pool;
@@ -194,24 +196,25 @@ impl OfferedVolume {
         sizes: Limits,
     ) -> Result<()> {
         let Self { link, attached } = self;
-        let id = TemporaryId::random();
+        let mut staging = Staging::foreign(pool, claim, names, sizes).await.map_err(host_error)?;
 
-        let mut incoming = Incoming::foreign(pool, claim, sizes).await.map_err(host_error)?;
         let received = async {
-            let base = match names.contains(&None) {
-                true => Base::default(),
-                false => incoming.reuse(id).await.map_err(host_error)?,
+            let present = match names.contains(&None) {
+                true => Description::default(),
+                false => staging.describe().await.map_err(host_error)?,
             };
             link.send(&Request::Data { attached: *attached, snapshots }).await?;
-            link.send_bytes(&base.encode()).await?;
-            drop(base);
+            link.send_bytes(&present.encode()).await?;
+            drop(present);
 
             let mut data = link.data().await;
-            incoming.receive(names, id, &mut *data).await.map_err(host_error)
+            let mut frames = Frames::new(frames::decode(&mut *data));
+            frames.stage(&mut staging, names.len()).await.map_err(host_error)?;
+            staging.activate().await.map_err(host_error)
         };
 
         let received = Box::pin(received).await;
-        received.and(incoming.delete().await.map_err(host_error))
+        received.and(staging.delete().await.map_err(host_error))
     }
 }
 
@@ -229,25 +232,19 @@ async fn send_volume(
     id: VolumeId,
     parts: &[Option<String>],
 ) -> Result<()> {
-    let base = Base::decode(&link.receive_bytes(limits::CHECKSUMS_BYTES_MAX).await?);
-    let stream = Stream {
-        id: TemporaryId::random(),
-        parts,
-        format: Format::Files,
-        base: base.ok_or_else(malformed)?,
-        accepts_passes: true,
-        receiver: Receiver::Server(link),
-    };
-
+    let present = Description::decode(&link.receive_bytes(limits::CHECKSUMS_BYTES_MAX).await?);
+    let present = present.ok_or_else(malformed)?;
     let (source, pool) = LocalVolume::find(ctx, id, parts).await?;
-    let (from, mut to) = tokio::io::duplex(4 * CHUNK_BYTES);
-    let from: Data = match pool::bandwidth(&pool.config) {
-        Some(rate) => bandwidth::limit(Box::new(from), rate),
-        None => Box::new(from),
-    };
 
-    let read = Box::pin(async move { stream.send(ctx, &source, &pool, &mut to).await });
-    let (read, sent) = tokio::join!(read, link.unless_closed(link.send_all(from)));
+    let (to, sent) = frames::channel();
+    let mut data = frames::encode(sent);
+    if let Some(rate) = pool::bandwidth(&pool.config) {
+        data = bandwidth::limit(data, rate);
+    }
+
+    let outgoing = Outgoing::new(source, &pool, Format::Files, present);
+    let read = Box::pin(async move { outgoing.send_once(ctx, parts, &to).await });
+    let (read, sent) = tokio::join!(read, link.unless_closed(link.send_all(data)));
     sent?.and(read)
 }
 

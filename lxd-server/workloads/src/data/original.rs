@@ -1,7 +1,8 @@
 //! The instance or custom volume whose data a copy, a refresh or a move receives.
 
-use super::transfer::{Fetch, Purpose, parts};
-use super::{moved_exports, precopy};
+use super::moved_exports;
+use super::reading::parts;
+use super::transfer::{Delivery, Fetch, Purpose, fetch_together};
 use base::id::{SnapshotId, VolumeId};
 use host::allowance::Allowance;
 use host::storage::Pool;
@@ -32,25 +33,6 @@ pub(crate) struct Original<C> {
     owner: Option<OtherMember>,
     progress: Progress,
     locked: Option<Locked>,
-}
-
-/// A claimed volume with the data that it receives.
-pub(crate) struct Delivery<'a> {
-    pub(super) data: Fetch<'a>,
-    pub(super) pool: &'a Pool,
-    pub(super) claim: &'a Claim,
-}
-
-/// Creates the volumes of a move. Either all of them have rounds, or none.
-pub(crate) async fn fetch_together(ctx: &Context, all: Vec<Delivery<'_>>) -> Result<()> {
-    if all.iter().any(|delivery| matches!(delivery.data.purpose, Purpose::Precopy { .. })) {
-        return Box::pin(precopy::fetch(ctx, all)).await;
-    }
-
-    for Delivery { data, pool, claim } in all {
-        Box::pin(data.into_volume(ctx, pool, claim)).await?;
-    }
-    Ok(())
 }
 
 impl<C: DeserializeOwned + Send + Sync + 'static> Original<C> {

@@ -7,9 +7,11 @@ use super::download::Download;
 use super::migration::OfferedVolume;
 use super::original::Original;
 use super::snapshots::SnapshotContents;
+use super::transfer::{Delivery, fetch_together};
 use base::failpoint::reached;
 use base::id::{InstanceId, SnapshotId, VolumeId};
-use host::storage::volumes::{self, Claim, Limits, Quota, Volume, temporary};
+use host::storage::volumes::points::keeping_cache;
+use host::storage::volumes::{self, Claim, Exchange, Limits, Quota, Volume, temporary};
 use host::storage::{self, Pool};
 use lxd_member::context::Context;
 use lxd_member::db::tables::replicas;
@@ -38,6 +40,9 @@ pub struct Replacement {
     /// The instance whose root disk gets its size afterwards.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     instance: Option<InstanceId>,
+    /// The way to replace the files without copying them, if there is one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    exchange: Option<Exchange>,
 }
 
 /// The original from which a copy is refreshed. Its snapshots have configurations of type `C`.
@@ -125,6 +130,7 @@ impl Replacement {
             new: new.context("record the snapshots")?,
             outdated: outdated.iter().map(|old| contents(old.id, old.name.clone())).collect(),
             instance: None,
+            exchange: None,
         })
     }
 
@@ -154,7 +160,8 @@ impl Replacement {
         let pool = &pool.clone().with_volume_size(self.size);
         match original {
             Supplier::Member(original) => {
-                original.data(received).into_volume(ctx, pool, &claim).await
+                let delivery = Delivery { data: original.data(received), pool, claim: &claim };
+                Box::pin(fetch_together(ctx, vec![delivery])).await
             }
             Supplier::Backup { files, project, .. } => {
                 let quota = ctx
@@ -186,20 +193,21 @@ impl Replacement {
         let project = project.to_owned();
         let backup = Supplier::<Value>::Backup { files, project, snapshots: Vec::new() };
         Box::pin(new.receive(ctx, job, pool, &backup)).await?;
-        new.check(pool).await.map(|()| new)
+        new.checked(pool).await
     }
 
     /// Changes the volume after everything was received. From its first step on, this is completed even after a crash.
     pub async fn activate(self, job: &mut Job, pool: &Pool) -> Result<()> {
-        self.check(pool).await?;
+        let checked = self.checked(pool).await?;
         reached("refresh: copied");
-        job.must_finish(self).await
+        job.must_finish(checked).await
     }
 
-    /// Checks that the received files fit into the volume.
-    async fn check(&self, pool: &Pool) -> Result<()> {
+    /// Checks that the received files fit into the volume, and chooses how they replace its present ones.
+    async fn checked(self, pool: &Pool) -> Result<Self> {
         let SnapshotContents { volume, name, .. } = &self.files;
-        volumes::check_snapshot_size(pool, volume, name, self.size).await.map_err(error)
+        volumes::check_snapshot_size(pool, volume, name, self.size).await.map_err(error)?;
+        Ok(Self { exchange: Exchange::of(pool, volume, name, self.size), ..self })
     }
 }
 
@@ -207,18 +215,26 @@ impl Finish for Replacement {
     const NAME: &'static str = "refresh volume";
 
     async fn finish(self, ctx: &Context) -> Result<Outcome> {
-        let Self { id, files, size, new, outdated, instance } = &self;
+        let Self { id, files, size, new, outdated, instance, exchange } = &self;
         let pool = mounted_pool(ctx, &files.pool).await?.ok_or_else(no_pool)?;
         let volume = &files.volume;
 
         // A temporary snapshot only exists until its step is done.
         if volumes::has_snapshot(&pool, volume, &files.name) {
-            let restore =
-                volumes::activate_snapshot(&pool, volume, &files.name, *size, files.id.temporary());
-            if let Err(failed) = Box::pin(restore).await {
-                return failed_exchange(failed);
+            let replace = async {
+                let id = files.id.temporary();
+                match volumes::replace_volume(&pool, volume, &files.name, *size, *exchange, id)
+                    .await
+                {
+                    Ok(()) => files.delete(ctx).await.map(|()| Outcome::Complete),
+                    Err(failed) => failed_exchange(failed),
+                }
+            };
+
+            let outcome = Box::pin(keeping_cache(&pool, volume, replace)).await?;
+            if let Outcome::Impossible(_) = outcome {
+                return Ok(outcome);
             }
-            files.delete(ctx).await?;
         }
 
         let node = ctx.node.id();

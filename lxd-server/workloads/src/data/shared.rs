@@ -2,7 +2,7 @@
 
 use super::disks::History;
 use super::pause::Pause;
-use super::precopy::Precopies;
+use super::transfer::precopy::Precopies;
 use base::id::{InstanceId, VolumeId};
 use lxd_member::context::{Context, FeatureState};
 use parking_lot::Mutex;

@@ -3,7 +3,7 @@
 use super::{exits, health, outages, runs, snapshots};
 use crate::data::dates::time;
 use crate::data::exports;
-use crate::replicas::pause_lock;
+use crate::data::round::pause_lock;
 use base::id::{InstanceId, MemberId};
 use futures::future::join_all;
 use host::{facts, instance};

@@ -4,7 +4,7 @@ use super::copy;
 use super::create::Draft;
 use super::exports::Restored;
 use crate::data::original::Original;
-use crate::data::transfer::parts;
+use crate::data::reading::parts;
 use base::id::TemporaryId;
 use host::image::{Disk, download};
 use host::storage::Pool;

@@ -2,7 +2,7 @@
 
 use super::{available_pool, lock_here, on_host};
 use crate::data::exports::choose_compression;
-use crate::data::transfer::{LocalVolume, read_volumes};
+use crate::data::reading::{LocalVolume, read_volumes};
 use base::clock;
 use base::id::TemporaryId;
 use host::{facts, image, instance};

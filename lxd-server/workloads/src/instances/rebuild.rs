@@ -302,11 +302,9 @@ impl Finish for RebuildInstance {
             // The file helpers of the instance would still use the old files.
             ctx.runtime.close_files(self.instance).await;
             let limit = RootDisk::of(&found).limit();
-            let replaced = match self.exchange {
-                Some(exchange) => exchange.perform(&pool, volume, name).await,
-                None => volumes::restore_snapshot(&pool, volume, name, limit, id.temporary()).await,
-            };
-            if let Err(error) = replaced {
+            let replaced =
+                volumes::replace_volume(&pool, volume, name, limit, self.exchange, id.temporary());
+            if let Err(error) = replaced.await {
                 return failed_exchange(error);
             }
             reached("rebuild: replaced");

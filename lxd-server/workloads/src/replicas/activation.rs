@@ -3,7 +3,7 @@
 use super::mirror::tails;
 use super::{pool, store, store_error};
 use base::id::{InstanceId, MemberId, PointId, Segment, SnapshotId, VolumeId};
-use host::storage::volumes::replica::Replay;
+use host::storage::volumes::points::Replay;
 use host::storage::volumes::{self, Claim, block};
 use lxd_member::context::Context;
 use lxd_member::db::Tx;

@@ -6,7 +6,7 @@ use super::{is_lent, labels, replica_lock, retention, store, store_error, strand
 use base::id::{InstanceId, MemberId, Segment};
 use futures::FutureExt;
 use host::storage::Pool;
-use host::storage::volumes::replica;
+use host::storage::volumes::points;
 use lxd_member::context::Context;
 use lxd_member::db::tables::replicas::{self, PointContents, Replica, Replicated};
 use lxd_member::db::tables::{failovers, instances};
@@ -78,7 +78,7 @@ async fn compare_all(ctx: &Context, is_delayed: &mut bool) -> Result<()> {
     let mut ids = BTreeSet::new();
     for pool in &pools {
         // A pool that is not mounted has no stores.
-        ids.extend(replica::instances(pool).await.unwrap_or_default());
+        ids.extend(points::instances(pool).await.unwrap_or_default());
     }
 
     let rows = ctx.db.read_local(replicas::list).await?;
@@ -206,7 +206,7 @@ async fn clean(ctx: &Context, pools: &[Pool], id: InstanceId) -> Result<()> {
     for pool in pools {
         let here = needed.iter().filter(|volume| volume.pool == pool.name.as_str());
         let kept = Vec::from_iter(here.map(|volume| volume.name.on_host()));
-        replica::delete(pool, id, &kept).await.map_err(store_error)?;
+        points::delete(pool, id, &kept).await.map_err(store_error)?;
     }
     Ok(())
 }

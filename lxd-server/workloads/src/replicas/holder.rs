@@ -6,7 +6,7 @@ use super::{attributes, labels, replica_locks, store, store_error};
 use base::failpoint::reached;
 use base::id::{InstanceId, MemberId, PointId, SnapshotId, TemporaryId};
 use futures::StreamExt;
-use host::storage::volumes::replica::{Format, SectionHeader};
+use host::storage::volumes::points::{Format, SectionHeader};
 use jiff::Timestamp;
 use lxd_member::context::Context;
 use lxd_member::db::Tx;

@@ -8,7 +8,7 @@ use super::store_error;
 use base::clock;
 use base::id::{InstanceId, MemberId};
 use host::storage::Pool;
-use host::storage::volumes::replica;
+use host::storage::volumes::points;
 use jiff::Timestamp;
 use lxd_member::context::Context;
 use lxd_member::db::Tx;
@@ -48,12 +48,12 @@ pub(super) async fn record(ctx: &Context, replica: &Replica) -> Result<()> {
     }
 
     let text = serde_json::to_string(&new).context("encode a label")?;
-    replica::label::write(&pool, new.instance, text).await.map_err(store_error)
+    points::label::write(&pool, new.instance, text).await.map_err(store_error)
 }
 
 /// Deletes the label of a locked replica from a pool.
 pub(crate) async fn remove(pool: &Pool, id: InstanceId) -> Result<()> {
-    replica::label::remove(pool, id).await.map_err(store_error)
+    points::label::remove(pool, id).await.map_err(store_error)
 }
 
 /// Returns the label of an instance's replica on this member, if it is unrecorded.
@@ -95,7 +95,7 @@ pub(crate) async fn all_unrecorded(ctx: &Context, pools: &[Pool]) -> Result<Vec<
     let is_read =
         |pool: &&Pool| pool.capabilities().holds_instances && problem(ctx, pool).is_none();
     for pool in Vec::from_iter(pools.iter().filter(is_read)) {
-        for id in replica::instances(pool).await.map_err(store_error)? {
+        for id in points::instances(pool).await.map_err(store_error)? {
             labels.extend(unrecorded_in(ctx, pool, id).await?);
         }
     }
@@ -126,7 +126,7 @@ async fn unrecorded_in(ctx: &Context, pool: &Pool, id: InstanceId) -> Result<Opt
 }
 
 async fn read(pool: &Pool, id: InstanceId) -> Result<Option<Label>> {
-    let text = replica::label::read(pool, id).await.map_err(store_error)?;
+    let text = points::label::read(pool, id).await.map_err(store_error)?;
     text.map(|text| serde_json::from_str(&text).context("read the label of a replica")).transpose()
 }
 

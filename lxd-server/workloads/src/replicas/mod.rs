@@ -23,7 +23,6 @@ pub mod sender;
 mod shared;
 pub mod stranded;
 pub mod terms;
-mod tracking;
 
 pub use cleanup::StoreCleanup;
 pub use cleanup::require_intact_tail;
@@ -33,7 +32,7 @@ pub use schedule::costs;
 pub use schedule::{Rounds, replicate_now};
 
 use base::id::{InstanceId, MemberId};
-use host::storage::volumes::replica::Store;
+use host::storage::volumes::points::Store;
 use host::storage::{self, Pool};
 use lxd_member::context::Context;
 use lxd_member::db::tables::replicas::Replicated;
@@ -52,11 +51,6 @@ pub fn replica_lock(id: InstanceId, holder: MemberId) -> Object {
 /// Returns the [`replica_lock`] of each of these instances.
 pub fn replica_locks(ids: &[InstanceId], holder: MemberId) -> Vec<Object> {
     ids.iter().map(|id| replica_lock(*id, holder)).collect()
-}
-
-/// Returns the lock that a round holds while it pauses an instance, which clients still see as running.
-pub(crate) fn pause_lock(id: InstanceId) -> Object {
-    Object::named("pause of instance", &id.to_string())
 }
 
 /// Returns the lock that a live move or the move of a group holds. The instance keeps its replicas and its mirror

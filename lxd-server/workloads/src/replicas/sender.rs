@@ -2,11 +2,13 @@
 
 use super::holder::{Request, Step, Stock};
 use super::shared;
-use super::tracking::Tracked;
 use super::{pool, store_error};
+use crate::data::round::{Receiver, Round, Track};
 use crate::data::transfer::reporter;
 use base::id::{InstanceId, PointId, TemporaryId};
-use host::storage::volumes::replica::{Capture, SectionHeader, Source, Store};
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use host::storage::volumes::points::{Capture, Source, Store};
 use lxd_member::context::Context;
 use lxd_member::db::tables::config;
 use lxd_member::db::tables::replicas::Replicated;
@@ -38,6 +40,12 @@ pub struct Sender<'a> {
     pub bytes: Arc<AtomicU64>,
     /// The operation whose client waits for the transfer.
     pub progress: Option<&'a Progress>,
+}
+
+/// The store of a volume at the receiver of a transfer.
+pub(super) struct Destination<'a> {
+    pub(super) sender: &'a Sender<'a>,
+    pub(super) volume: Replicated,
 }
 
 /// Whether only the changes since a base are sent.
@@ -111,43 +119,27 @@ impl Sender<'_> {
         let base = uses_base.then_some(base);
 
         // An interrupted attempt can have left a part of the point in the store.
-        let discard = async || store.prune(&[], &[point]).await.map_err(store_error);
+        let discard = async || store.discard(point).await.map_err(store_error);
         discard().await?;
 
         let sent = async {
             let capture = store.begin(source, point, base, stock.format).await;
             let mut capture = capture.map_err(store_error)?;
             capture.keep_base();
-            self.send_live(&mut capture, volume).await?;
 
-            capture.prepare().await.map_err(store_error)?;
-            let part = capture.fix().await.map_err(store_error)?;
-            self.send(&mut capture, volume, part).await
+            let receiver = &Destination { sender: self, volume: volume.clone() };
+            let round = Round { ctx: self.ctx, users: &[], receiver };
+            round.run(&mut [Track { capture: &mut capture, writer: None }]).boxed().await.map(drop)
         };
         let sent = sent.await;
 
         sent.and(discard().await)
     }
 
-    /// Sends the passes that precede the pause of an instance.
-    pub(super) async fn send_live(&self, capture: &mut Capture, volume: &Replicated) -> Result<()> {
-        while let Some(part) = capture.next_live() {
-            if let Some(tracked) = Tracked::begin(self.ctx, self.instance, volume, part).await {
-                tracked.report(capture).await;
-            }
-            self.send(capture, volume, part).await?;
-        }
-        Ok(())
-    }
-
-    /// Sends the section that a capture has announced last.
-    pub(super) async fn send(
-        &self,
-        capture: &mut Capture,
-        volume: &Replicated,
-        part: SectionHeader,
-    ) -> Result<()> {
+    /// Sends the next section of a capture.
+    async fn send(&self, capture: &mut Capture, volume: &Replicated) -> Result<()> {
         let ctx = self.ctx;
+        let part = capture.header;
         let pool = pool(ctx, volume).await?;
         let is_compressed = pool_config::is_compressed(&pool.driver, &pool.config);
 
@@ -194,5 +186,11 @@ impl Sender<'_> {
             report.iter_mut().for_each(|report| report(chunk));
             bytes.fetch_add(chunk.len() as u64, Ordering::Relaxed);
         })))
+    }
+}
+
+impl Receiver for Destination<'_> {
+    fn take<'a>(&'a self, _: usize, capture: &'a mut Capture) -> BoxFuture<'a, Result<()>> {
+        self.sender.send(capture, &self.volume).boxed()
     }
 }

@@ -203,7 +203,7 @@ pub(super) async fn replace_files(
 
     let replaced = async {
         in_pool::check_snapshot_size(&pool, &on_host, name, size).await?;
-        in_pool::restore_snapshot(&pool, &on_host, name, size, TemporaryId::random()).await
+        in_pool::replace_volume(&pool, &on_host, name, size, None, TemporaryId::random()).await
     };
     if let Err(error) = replaced.await {
         return Ok(Err(error));

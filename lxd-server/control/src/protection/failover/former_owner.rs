@@ -7,7 +7,7 @@ use base::id::InstanceId;
 use futures::FutureExt;
 use host::instance::Mark;
 use host::storage::volumes::has_snapshot;
-use host::storage::volumes::replica::{Source, Store};
+use host::storage::volumes::points::{Source, Store};
 use lxd_member::context::Context;
 use lxd_member::db::Tx;
 use lxd_member::db::tables::failovers::{self, Failover, Original, Remainder};

@@ -5,7 +5,7 @@ use base::id::{InstanceId, MemberId};
 use base::limits::SURVEY_TIMEOUT;
 use futures::FutureExt;
 use futures::future::join_all;
-use host::storage::volumes::replica::Store;
+use host::storage::volumes::points::Store;
 use lxd_member::context::Context;
 use lxd_member::db::Tx;
 use lxd_member::db::tables::instances;

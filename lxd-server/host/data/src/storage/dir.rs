@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use shared_api::config::Map;
 
-use super::volumes::{NEW, cache, replica};
+use super::volumes::{NEW, cache, points};
 use super::{Error, Pool, descriptions, health, identity, managed, mount};
 
 /// The directories of a pool and their modes, which are LXD's except for the first one.
@@ -107,7 +107,7 @@ pub(super) fn parts(source: &Path) -> impl Iterator<Item = PathBuf> {
     let names = LAYOUT.into_iter().map(|(name, _)| name).chain([
         cache::FOLDER,
         descriptions::FOLDER,
-        replica::FOLDER,
+        points::FOLDER,
     ]);
     names.map(|name| source.join(name))
 }

@@ -11,7 +11,7 @@ use uuid::Uuid;
 
 use super::health::Failure;
 use super::state::STARTS;
-use super::volumes::replica;
+use super::volumes::points;
 use super::{Error, Pool, dir};
 
 /// The folder with the records in the daemon's directory.
@@ -118,7 +118,7 @@ fn is_unused(directory: &Path) -> bool {
         Err(error) => error.kind() == ErrorKind::NotFound,
     };
     !directory.join(FILE).exists()
-        && ["containers", "custom", replica::FOLDER].into_iter().all(is_empty)
+        && ["containers", "custom", points::FOLDER].into_iter().all(is_empty)
 }
 
 fn record_path(pool: &Pool) -> PathBuf {

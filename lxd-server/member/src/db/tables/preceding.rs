@@ -1,11 +1,12 @@
 //! The preceding release, 0.5, which is the only one that serves beside this one.
 //!
-//! All code that only exists for its members depends on [`is_gone`]. The next release deletes that code, and replaces the
-//! constants below.
+//! All code that only exists for its members depends on [`is_gone`] or [`runs_on`]. The next release deletes that code,
+//! and replaces the constants below.
 
 use super::members;
 use crate::db::{Tx, upgrade_unfinished};
 use crate::error::{ErrorContext, Result};
+use base::id::MemberId;
 use shared_api::config::Map;
 use shared_api::extensions;
 
@@ -60,6 +61,11 @@ const UNKNOWN_KEYS: &[&str] = &[
 pub fn is_gone(tx: &mut Tx<'_>) -> Result<bool> {
     let recorded = members::extensions(tx)?;
     Ok(recorded.len() <= 1 || recorded.values().all(|count| *count > EXTENSIONS))
+}
+
+/// Returns whether a member has yet to be upgraded.
+pub fn runs_on(tx: &mut Tx<'_>, member: MemberId) -> Result<bool> {
+    Ok(members::extensions(tx)?.get(&member).is_some_and(|count| *count <= EXTENSIONS))
 }
 
 /// Returns an error until all members have been upgraded.

@@ -113,6 +113,11 @@ impl Replica {
     pub fn volume_ids(&self) -> Vec<VolumeId> {
         self.complete().iter().flat_map(|held| &held.volumes).map(|volume| volume.id).collect()
     }
+
+    /// Returns the point that the holder has, and the one that may be on its way.
+    pub fn points(&self) -> impl Iterator<Item = PointId> {
+        self.contents.iter().map(|held| held.point).chain(self.pending)
+    }
 }
 
 /// Returns whether a profile, a policy or an instance of the member `node` asks for replicas, any instance is still

@@ -140,19 +140,6 @@ impl Link {
         let _ = timeout(limits::PEER_TIMEOUT, self.0.closed.cancelled()).await;
     }
 
-    /// Waits until an interruption has lasted too long for a paused instance.
-    pub(super) async fn gone(&self) {
-        let mut state = self.0.state.subscribe();
-        let is_interrupted = |state: &State| matches!(state, State::Interrupted { .. });
-        loop {
-            let _ = state.wait_for(is_interrupted).await;
-            let resumed = state.wait_for(|state| !is_interrupted(state));
-            if timeout(limits::PEER_TIMEOUT, resumed).await.is_err() {
-                return;
-            }
-        }
-    }
-
     /// Waits for something that can be abandoned, such as a lock, unless the connection ends.
     pub(crate) async fn unless_closed<T>(&self, wait: impl Future<Output = T>) -> Result<T> {
         self.0.closed.run_until_cancelled(wait).await.ok_or_else(lost)

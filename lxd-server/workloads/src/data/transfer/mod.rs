@@ -1,46 +1,46 @@
-//! The data of volumes as streams to other members and pools, and as copies within a pool. The volume of an instance has the
-//! id of the instance.
+//! Rounds for moves, copies and refreshes. The receiver requests them, and stages their points until it activates the last
+//! one. The volume of an instance has the id of the instance.
 
+pub(super) mod frames;
+mod preceding;
+pub(crate) mod precopy;
+mod progress;
 mod receiver;
 mod sender;
-mod stream;
 
+pub(crate) use frames::Sink;
+pub use preceding::CHANGE_FORMATS;
+pub(crate) use progress::reporter;
 pub(super) use receiver::Fetch;
-pub(crate) use receiver::{fetch_iso, reporter};
-pub(crate) use sender::{LocalVolume, Reading, read_together, read_volumes};
-pub use sender::{is_unsendable, send_data};
-pub(super) use stream::{Receiver, Stream};
+pub(crate) use receiver::{Delivery, fetch_iso, fetch_together};
+pub(crate) use sender::Outgoing;
+pub use sender::send_data;
 
 use base::id::{MemberId, MoveId, TemporaryId};
-use host::storage::volumes::Format;
+use host::storage::volumes::points::Format;
 use lxd_member::error::Error;
 use serde::{Deserialize, Serialize};
 use shared_api::instances::InstanceKind;
 
-/// The formats of changes, for which members of 0.5 ask before a transfer.
-pub const CHANGE_FORMATS: [Format; 1] = [Format::Files];
-
 /// A request for the data of a volume, as members send it to the owner.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct DataRequest {
-    /// A new id for the stream, and for temporary copies at both ends.
-    pub id: TemporaryId,
+    /// A new id for the stream.
+    id: TemporaryId,
     /// The node id of the member that receives the data.
     receiver: MemberId,
     /// The names of snapshots, and `None` for the volume.
     pub parts: Vec<Option<String>>,
+    /// The best format that the receiver accepts.
     pub format: Format,
     pub purpose: Purpose,
     is_compressed: bool,
-    /// Always true. Members of 0.5 otherwise reject the move of a volume with stored backups.
-    fetches_backups: bool,
     /// The project in which the receiver has found the volume.
     project: String,
     /// Whether the receiver describes its files in a stream with the same id.
     has_base: bool,
-    /// Whether a volume in use may begin with passes. Members of 0.5 do not know them.
-    #[serde(default)]
-    accepts_passes: bool,
+    #[serde(flatten)]
+    release: preceding::Release,
 }
 
 /// The reason for which data is sent.
@@ -52,15 +52,6 @@ pub enum Purpose {
     Move(MoveId),
     /// A round in the move of a running instance, which stops before the last one.
     Precopy { id: MoveId, is_last: bool },
-}
-
-/// Returns the parts of a transfer or backup: the names of snapshots, and then the source of the volume's contents. That is
-/// another snapshot, or `None` for the volume itself.
-pub(crate) fn parts<'a>(
-    snapshots: impl IntoIterator<Item = &'a String>,
-    contents: Option<String>,
-) -> Vec<Option<String>> {
-    snapshots.into_iter().cloned().map(Some).chain([contents]).collect()
 }
 
 /// Returns the error for a transfer that includes the memory of an instance.

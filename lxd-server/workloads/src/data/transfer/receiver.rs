@@ -1,16 +1,20 @@
 //! The side of a transfer that requests the data and stores it.
 
-use super::sender::{LocalVolume, is_unsendable, open};
-use super::{DataRequest, Purpose};
+use super::frames::{self, Frames};
+use super::preceding::{self, Release};
+use super::{DataRequest, Purpose, reporter, sender};
+use crate::data::reading::LocalVolume;
 use base::id::{TemporaryId, VolumeId};
+use base::limits;
 use futures::FutureExt;
-use host::storage::volumes::{self, Base, Claim, Format, Incoming};
-use host::storage::{self, Pool};
+use host::storage::Pool;
+use host::storage::volumes::Claim;
+use host::storage::volumes::points::{self, Description, Format, Staging};
 use lxd_member::context::Context;
 use lxd_member::db::tables::objects::POOLS;
 use lxd_member::db::tables::volumes::Volume;
-use lxd_member::error::Result;
-use lxd_member::operations::{Metadata, Progress};
+use lxd_member::error::{Error, Result};
+use lxd_member::operations::Progress;
 use lxd_member::peers::bandwidth::{self, Data};
 use lxd_member::peers::lookup::OtherMember;
 use lxd_member::peers::streams;
@@ -18,13 +22,9 @@ use lxd_resources::model::errors::host_error;
 use lxd_resources::pools::no_pool;
 use shared_api::config::pool;
 use shared_api::paths;
-use shared_api::size::Size;
 use std::io::Cursor;
 use std::time::{Duration, Instant};
 use tokio_util::io::InspectReader;
-
-/// Time between two reports of the progress.
-const REPORT_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The data that a new volume receives.
 pub(in crate::data) struct Fetch<'a> {
@@ -41,6 +41,55 @@ pub(in crate::data) struct Fetch<'a> {
     pub names: Vec<Option<String>>,
     pub purpose: Purpose,
     pub progress: Option<&'a Progress>,
+}
+
+/// A claimed volume with the data that it receives. An existing volume only receives snapshots, without the data that it
+/// already has.
+pub(crate) struct Delivery<'a> {
+    pub(in crate::data) data: Fetch<'a>,
+    pub(in crate::data) pool: &'a Pool,
+    pub(in crate::data) claim: &'a Claim,
+}
+
+/// A delivery that has begun.
+struct Incoming<'a> {
+    delivery: Delivery<'a>,
+    staging: Staging<'a>,
+    /// The streams that have arrived.
+    rounds: u32,
+}
+
+/// Creates volumes with their snapshots. The last round of each follows the earlier rounds of all, because the owner
+/// stops the instances of a move for it.
+pub(crate) async fn fetch_together(ctx: &Context, deliveries: Vec<Delivery<'_>>) -> Result<()> {
+    let mut all = Vec::new();
+    for delivery in deliveries {
+        let Delivery { data, pool, claim } = &delivery;
+        if delivery.is_copy_of_driver() {
+            let (source, _) = LocalVolume::find(ctx, data.volume, &data.parts).await?;
+            let parts = data.parts.iter().zip(&data.names);
+            source.copy(ctx, pool, claim, data.purpose, parts).await?;
+        } else {
+            let staging = Staging::new(pool, claim, &data.names).map_err(host_error)?;
+            all.push(Incoming { delivery, staging, rounds: 0 });
+        }
+    }
+
+    let received = async {
+        for incoming in &mut all {
+            incoming.catch_up(ctx).await?;
+        }
+        for incoming in &mut all {
+            incoming.finish(ctx).await?;
+        }
+        Ok(())
+    };
+    let mut received: Result<()> = Box::pin(received).await;
+
+    for incoming in all {
+        received = received.and(incoming.staging.delete().await.map_err(host_error));
+    }
+    received
 }
 
 /// Creates a claimed volume with the contents of an ISO volume, or of its copy on `sender`.
@@ -61,145 +110,166 @@ pub(crate) async fn fetch_iso(
         purpose: Purpose::Copy { live: false },
         progress: None,
     };
-    data.into_volume(ctx, pool, claim).await
+    fetch_together(ctx, vec![Delivery { data, pool, claim }]).await
+}
+
+impl Delivery<'_> {
+    /// Returns whether the pool itself copies the data, so that none travels.
+    fn is_copy_of_driver(&self) -> bool {
+        let Self { data, pool, claim } = self;
+        let is_same_pool = data.owner.is_none() && data.pool == pool.name.as_str();
+
+        // The changes of linked files cost less than the copy of a directory.
+        is_same_pool
+            && !matches!(data.purpose, Purpose::Precopy { .. })
+            && !points::links_files(pool, claim)
+    }
+
+    /// Returns whether the data is in images that this member can clone.
+    fn has_clones(&self) -> bool {
+        self.pool.capabilities().clones_across_members && self.data.pool == self.pool.name.as_str()
+    }
+}
+
+impl Incoming<'_> {
+    /// Receives rounds of a running instance until one is short, or until they no longer become shorter.
+    async fn catch_up(&mut self, ctx: &Context) -> Result<()> {
+        let is_running = matches!(self.delivery.data.purpose, Purpose::Precopy { .. });
+        let mut previous = Duration::MAX;
+
+        while is_running && self.rounds + 1 < limits::PRECOPY_ROUNDS_MAX {
+            let started = Instant::now();
+            self.receive(ctx).boxed().await?;
+
+            let took = started.elapsed();
+            // Clones take the same time in every round.
+            if self.delivery.has_clones()
+                || took < limits::PRECOPY_ROUND_GOAL
+                || took > previous / 4 * 3
+            {
+                break;
+            }
+            previous = took;
+        }
+        Ok(())
+    }
+
+    /// Receives the last round, and activates its point.
+    async fn finish(&mut self, ctx: &Context) -> Result<()> {
+        if let Purpose::Precopy { is_last, .. } = &mut self.delivery.data.purpose {
+            *is_last = true;
+        }
+
+        self.receive(ctx).boxed().await?;
+        Box::pin(self.staging.activate()).await.map_err(host_error)
+    }
+
+    /// Stages the next stream. Only the first one has the snapshots.
+    async fn receive(&mut self, ctx: &Context) -> Result<()> {
+        let (format, present) = self.choose_format().await?;
+        let data = &mut self.delivery.data;
+        let (request, from) = data.request(ctx, format, present).await?;
+
+        let mut bytes = 0;
+        let from = InspectReader::new(from, |chunk| bytes += chunk.len());
+        let mut frames = Frames::new(match request.release.is_present() {
+            true => frames::decode(from),
+            false => preceding::decode(&request, from),
+        });
+
+        let staged = frames.stage(&mut self.staging, data.parts.len()).await;
+        staged.map_err(|error| match frames.failure() {
+            Some(reason) => data.failure(reason),
+            None => host_error(error),
+        })?;
+        drop(frames);
+
+        self.rounds += 1;
+        data.parts = vec![None];
+        if let Purpose::Precopy { .. } = data.purpose {
+            tracing::info!(
+                pool = data.pool,
+                round = self.rounds,
+                bytes,
+                "Received a round of a move"
+            );
+        }
+        Ok(())
+    }
+
+    /// Returns the best format, and the description of the files that an existing volume already has.
+    async fn choose_format(&mut self) -> Result<(Format, Description)> {
+        let Delivery { pool, claim, .. } = self.delivery;
+        if self.delivery.has_clones() {
+            return Ok((Format::Clones, Description::default()));
+        }
+        if !claim.volume_name().path(&pool.path()).exists() {
+            return Ok((self.staging.best_format(), Description::default()));
+        }
+
+        let present = Box::pin(self.staging.describe()).await.map_err(host_error)?;
+        Ok((Format::Files, present))
+    }
 }
 
 impl Fetch<'_> {
-    /// Creates a volume with the data, and its snapshots. An existing volume only receives snapshots, without the data that
-    /// it already has.
-    pub(in crate::data) async fn into_volume(
-        self,
-        ctx: &Context,
-        pool: &Pool,
-        claim: &Claim,
-    ) -> Result<()> {
-        let is_same_pool = self.owner.is_none() && self.pool == pool.name.as_str();
-        // The changes of linked files cost less than the copy of a directory.
-        if is_same_pool && !volumes::links_files(pool, claim) {
-            let (source, _) = LocalVolume::find(ctx, self.volume, &self.parts).await?;
-            return source
-                .copy(ctx, pool, claim, self.purpose, self.parts.iter().zip(&self.names))
-                .await;
-        }
-
-        let id = TemporaryId::random();
-        let exists = claim.volume_name().path(&pool.path()).exists();
-        let format = match self.format(ctx, pool).await? {
-            Format::Clones => Format::Clones,
-            Format::Changes if !exists => Format::Changes,
-            Format::Subvolumes if !exists && self.parts.len() == 1 => Format::Subvolumes,
-            _ => Format::Files,
-        };
-
-        let mut incoming = Incoming::new(pool, claim, format).map_err(host_error)?;
-        let received = async {
-            let base = match exists && format != Format::Clones {
-                true => incoming.reuse(id).await.map_err(host_error)?,
-                false => Base::default(),
-            };
-            let data = self.open(ctx, id, format, base).await?;
-            match incoming.receive(&self.names, id, data).await {
-                Err(error @ storage::Error::Interrupted) => {
-                    let cause = streams::failure(ctx, self.owner, id).await;
-                    Err(cause.unwrap_or_else(|| host_error(&error)))
-                }
-                received => received.map_err(host_error),
-            }
-        };
-        let received = received.boxed().await;
-
-        received.and(incoming.delete().await.map_err(host_error))
-    }
-
-    /// Returns the best format for a new volume in this pool.
-    pub(crate) async fn format(&self, ctx: &Context, pool: &Pool) -> Result<Format> {
-        if pool.capabilities().clones_across_members && self.pool == pool.name.as_str() {
-            return Ok(Format::Clones);
-        }
-
-        let source = ctx.db.read_local(|tx| POOLS.by_name(tx, self.pool)).await?;
-        let driver = source.map_or(String::new(), |source| source.kind);
-        let format = Format::between(&driver, pool);
-        if !format.lacks_nested() {
-            return Ok(format);
-        }
-
-        let needs_files = match self.owner {
-            None => is_unsendable(ctx, self.volume).await?,
-            Some(owner) => {
-                owner.remote.get(&paths::internal_instance_data(self.volume.get())).await?
-            }
-        };
-        Ok(if needs_files { Format::Files } else { format })
-    }
-
-    /// Requests the data as a stream with a new id. `base` describes the files that the receiver has.
-    pub(in crate::data) async fn open(
+    /// Requests the data as a new stream.
+    async fn request(
         &self,
         ctx: &Context,
-        id: TemporaryId,
         format: Format,
-        base: Base,
-    ) -> Result<Data> {
+        present: Description,
+    ) -> Result<(DataRequest, Data)> {
         let source = ctx.db.read_local(|tx| POOLS.by_name(tx, self.pool)).await?;
         let source = source.ok_or_else(no_pool)?;
         let is_compressed =
             self.owner.is_some() && pool::is_compressed(&source.kind, &source.config);
-        let purpose = self.purpose;
+        let release = Release::of(ctx, self.owner).await?;
+
+        let id = TemporaryId::random();
         let request = DataRequest {
             id,
             receiver: ctx.node.id(),
             parts: self.parts.clone(),
-            format,
-            purpose,
+            format: release.limit(format),
+            purpose: self.purpose,
             is_compressed,
-            fetches_backups: true,
             project: self.project.to_owned(),
-            has_base: !base.is_empty(),
-            accepts_passes: true,
+            has_base: !present.is_empty(),
+            release,
         };
 
         let mut data: Data = match self.owner {
-            None => open(ctx, self.volume, request, base, None).await?,
+            None => sender::open(ctx, self.volume, request.clone(), present, None).await?,
             Some(owner) => {
                 if request.has_base {
-                    streams::offer(ctx, owner.clone(), id, Cursor::new(base.encode()));
+                    streams::offer(ctx, owner.clone(), id, Cursor::new(present.encode()));
                 }
-                owner
-                    .remote
-                    .work(&paths::internal_instance_data(self.volume.get()), &request)
-                    .await?;
+                let path = paths::internal_instance_data(self.volume.get());
+                owner.remote.work(&path, &request).await?;
                 Box::new(streams::receive(ctx, owner, id))
             }
         };
 
         // An instance is down during the last round of its move.
         if let Some(rate) = pool::bandwidth(&source.config)
-            && !matches!(purpose, Purpose::Precopy { is_last: true, .. })
+            && !matches!(self.purpose, Purpose::Precopy { is_last: true, .. })
         {
             data = bandwidth::limit(data, rate);
         }
-        let data = if is_compressed { bandwidth::decompress(data) } else { data };
-        let Some(progress) = self.progress else { return Ok(data) };
-        Ok(Box::new(InspectReader::new(data, reporter(progress.clone()))))
-    }
-}
-
-/// Returns a function that counts received data and publishes the progress: `120.5MiB (98.2MiB/s)`.
-pub(crate) fn reporter(progress: Progress) -> impl FnMut(&[u8]) {
-    let show = |bytes| Size::from_bytes(bytes).unwrap_or(Size::MAX).rounded(1);
-    let mut total = 0;
-    let mut reported = 0;
-    let mut since = Instant::now();
-    move |data| {
-        total += data.len() as u64;
-        if since.elapsed() < REPORT_INTERVAL {
-            return;
+        if is_compressed {
+            data = bandwidth::decompress(data);
         }
-        let millis = u64::try_from(since.elapsed().as_millis()).unwrap_or(u64::MAX);
-        let text = format!("{} ({}/s)", show(total), show((total - reported) * 1000 / millis));
-        progress.update_metadata(Metadata::from_iter([("fs_progress".to_owned(), text.into())]));
-        reported = total;
-        since = Instant::now();
+        if let Some(progress) = self.progress {
+            data = Box::new(InspectReader::new(data, reporter(progress.clone())));
+        }
+        Ok((request, data))
+    }
+
+    /// Returns the error for a stream that its sender has ended for this reason.
+    fn failure(&self, reason: &str) -> Error {
+        let error = Error::invalid(reason);
+        let Some(OtherMember { name, .. }) = self.owner else { return error };
+        error.prefix(format_args!("Member \"{name}\" has failed to send the data"))
     }
 }

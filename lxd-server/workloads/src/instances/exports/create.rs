@@ -2,8 +2,8 @@
 
 use super::backup_url;
 use crate::data::exports::{check_name, compression, reserve, store};
+use crate::data::reading::{LocalVolume, Reading, parts, read_together};
 use crate::data::streamed_exports::{self, Destination, Export};
-use crate::data::transfer::{LocalVolume, Reading, parts, read_together};
 use crate::instances::{available_pool, get, identities, lock_here, on_host, task};
 use crate::volumes::exclusive::{Disk, Selection, disks_of};
 use crate::volumes::{devices_of, export_index};

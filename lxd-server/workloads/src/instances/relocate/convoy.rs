@@ -222,7 +222,7 @@ impl<'a> Convoy<'a> {
             moved.await?
         } else {
             let ids = Vec::from_iter(legs.iter().map(|leg| leg.new.id));
-            precopy::Sender { ctx, job, group, stopped }.serve(&ids, moved).await?
+            precopy::Sender { ctx, group, stopped }.serve(&ids, moved).await?
         };
 
         for id in active.into_iter().filter(|_| handover == Handover::Unconfirmed) {

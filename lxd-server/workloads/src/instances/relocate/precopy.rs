@@ -5,27 +5,25 @@
 
 use super::restart::stop_group;
 use crate::data::moves::Handover;
-use crate::data::pause;
-use crate::data::precopy::Request;
+use crate::data::reading::LocalVolume;
 use crate::data::shared;
-use crate::data::transfer::{LocalVolume, Purpose};
+use crate::data::transfer::precopy::Request;
+use crate::data::transfer::{DataRequest, Outgoing, Purpose, Sink};
 use base::failpoint::reached;
 use base::id::{MoveId, VolumeId};
-use host::storage;
-use host::storage::volumes::{self, Round, Sent};
+use futures::FutureExt;
+use host::storage::volumes::points::{Description, Source};
 use lxd_member::context::Context;
 use lxd_member::error::Result;
-use lxd_member::jobs::Job;
-use lxd_resources::model::errors::host_error;
 use lxd_resources::model::placement::Together;
 use std::collections::HashMap;
+use std::collections::hash_map::Entry;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
 /// The owner's side of a move.
 pub(super) struct Sender<'a> {
     pub(super) ctx: &'a Context,
-    pub(super) job: &'a mut Job,
     pub(super) group: &'a Together,
     /// Cancelled when the instances stop for the last round.
     pub(super) stopped: &'a CancellationToken,
@@ -34,7 +32,7 @@ pub(super) struct Sender<'a> {
 impl Sender<'_> {
     /// Serves the requests for the moves with these ids until `moved` has ended, and returns its result.
     pub(super) async fn serve(
-        mut self,
+        self,
         ids: &[MoveId],
         moved: impl Future<Output = Result<Handover>>,
     ) -> Result<Handover> {
@@ -48,17 +46,19 @@ impl Sender<'_> {
             moved.await
         };
         let served = async {
-            let mut sent = HashMap::<VolumeId, Sent>::new();
+            let mut volumes = HashMap::new();
             let mut served = Ok(());
             while let Some(Some(request)) = ended.run_until_cancelled(requests.recv()).await {
+                let Request { volume, data, to } = request;
+                let to = to.until(ended.clone());
+
                 // After an error the stream is incomplete, and the receiver gives up.
                 if served.is_ok() {
-                    served =
-                        self.send(sent.entry(request.volume).or_default(), request, &ended).await;
+                    served = self.send(volumes.entry(volume), &data, &to).boxed().await;
                 }
             }
-            for sent in sent.into_values() {
-                served = served.and(sent.delete().await.map_err(host_error));
+            for outgoing in volumes.into_values() {
+                served = served.and(outgoing.delete(ctx).boxed().await);
             }
             served
         };
@@ -70,36 +70,29 @@ impl Sender<'_> {
     }
 
     async fn send(
-        &mut self,
-        sent: &mut Sent,
-        Request { volume, data: request, to }: Request,
-        ended: &CancellationToken,
+        &self,
+        volume: Entry<'_, VolumeId, Outgoing>,
+        request: &DataRequest,
+        to: &Sink,
     ) -> Result<()> {
         let ctx = self.ctx;
-        let group = self.group;
-        let (source, pool) = LocalVolume::find(ctx, volume, &request.parts).await?;
-        let round = match request.purpose {
-            Purpose::Precopy { is_last: true, .. } => {
-                reached("move: copied");
-                self.stopped.cancel();
-                stop_group(ctx, group).await?;
-                reached("move: stopped");
-                Round::Last
-            }
-            _ => Round::begin(&pool, &source.volume).await.map_err(host_error)?,
-        };
-        let prepare = async {
-            volumes::prepare(&pool, &source.volume, &request.parts, request.id)
-                .await
-                .map_err(host_error)
-        };
-        // The pause lets writes in progress finish.
-        let outgoing = pause::during(ctx, self.job, &group.ids, &[], prepare).await?;
-        sent.push(outgoing).await.map_err(host_error)?;
-        match ended.run_until_cancelled(sent.send(round, request.format, to)).await {
+        let (source, pool) = LocalVolume::find(ctx, *volume.key(), &request.parts).await?;
+        let begin = || Outgoing::new(source, &pool, request.format, Description::default());
+        let outgoing = volume.or_insert_with(begin);
+
+        let is_last = matches!(request.purpose, Purpose::Precopy { is_last: true, .. });
+        if is_last {
+            reached("move: copied");
+            self.stopped.cancel();
+            stop_group(ctx, self.group).await?;
+            reached("move: stopped");
+        }
+
+        let state = if is_last { Source::Stopped } else { Source::Ahead };
+        match outgoing.send(ctx, &request.parts, state, to).await {
             // The receiver has given up, and reports its reason.
-            None | Some(Err(storage::Error::Interrupted)) => Ok(()),
-            Some(done) => done.map_err(host_error),
+            Err(_) if to.is_closed() => Ok(()),
+            sent => sent,
         }
     }
 }

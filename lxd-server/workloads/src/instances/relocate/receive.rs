@@ -3,8 +3,8 @@
 use super::{Move, MovingData, destination, live, log, replica};
 use crate::data::claims;
 use crate::data::moves::{Location, OldPlace, cancelled};
-use crate::data::original::{Original, fetch_together};
-use crate::data::transfer::Purpose;
+use crate::data::original::Original;
+use crate::data::transfer::{Purpose, fetch_together};
 use crate::instances::values::check_privileges_of;
 use crate::instances::{addresses, admission, dependencies, state};
 use crate::instances::{require_group_start, require_shared_paths};

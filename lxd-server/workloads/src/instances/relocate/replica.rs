@@ -11,7 +11,7 @@ use crate::volumes::moving::Arriving;
 use base::id::{InstanceId, MemberId, PointId};
 use futures::FutureExt;
 use host::storage::volumes::Claim;
-use host::storage::volumes::replica::Replay;
+use host::storage::volumes::points::Replay;
 use lxd_member::context::Context;
 use lxd_member::db::Tx;
 use lxd_member::db::tables::replicas::{self, Replica};

@@ -138,15 +138,9 @@ impl RestoreSnapshot {
         // The file helpers of the instance would still use the old files.
         ctx.runtime.close_files(self.instance).await;
         let volume = instance_volume(&found.row.project, &found.row.name);
-        let replaced = volumes::restore_snapshot(
-            &pool,
-            &volume,
-            &snapshot.name,
-            size,
-            self.snapshot.temporary(),
-        )
-        .await;
-        if let Err(error) = replaced {
+        let id = self.snapshot.temporary();
+        let replaced = volumes::replace_volume(&pool, &volume, &snapshot.name, size, None, id);
+        if let Err(error) = replaced.await {
             return match failed_exchange(error)? {
                 Outcome::Impossible(error)
                     if !self.is_first_attempt && !self.volumes.is_empty() =>

@@ -10,7 +10,7 @@ use base::id::{InstanceId, MemberId, Segment, TemporaryId};
 use base::limits::{MIRROR_TIMEOUT, TAIL_BYTES};
 use futures::{SinkExt, StreamExt};
 use host::instance::writes::{BATCH_BYTES_MAX, Header};
-use host::storage::volumes::replica::SEGMENT_BYTES;
+use host::storage::volumes::points::SEGMENT_BYTES;
 use lxd_member::db::tables::replicas::Replicated;
 use lxd_member::error::{Error, ErrorContext, Result};
 use lxd_member::peers::Upgraded;

@@ -14,12 +14,14 @@ pub(super) use watch::Watch;
 
 use super::holder::replaced;
 use super::scope::{self, Scope};
-use super::{live_move_lock, shared, tracking};
+use super::{live_move_lock, shared};
 use base::id::{InstanceId, MemberId, Segment};
 use futures::StreamExt;
 use futures::future::join_all;
 use host::instance::writes::Header;
 use host::instance::{Machine, Mark};
+use host::path::Directory;
+use host::storage::volumes::block;
 use link::Link;
 use lxd_member::context::Context;
 use lxd_member::db::tables::instances;
@@ -27,6 +29,7 @@ use lxd_member::db::tables::replicas::{self, Replica};
 use lxd_member::error::{Error, ErrorContext, Result};
 use lxd_member::jobs::Object;
 use lxd_member::peers::lookup::OtherMember;
+use lxd_resources::pools::volume_path;
 use parking_lot::{Mutex, MutexGuard};
 use std::collections::HashMap;
 use std::path::PathBuf;
@@ -299,7 +302,8 @@ async fn record_stale(ctx: &Context, id: InstanceId, holder: Option<MemberId>) -
 
 /// Returns the disks of a machine, in the order of its volumes.
 fn disks(ctx: &Context, scope: &Scope) -> Vec<Disk> {
-    let files = scope.volumes.iter().map(|volume| tracking::disk_of(ctx, volume));
+    let folders = scope.volumes.iter().map(|own| volume_path(ctx, &own.pool, &own.name.on_host()));
+    let files = folders.map(|folder| folder.entry(block::FILE));
     files.map(|file| Disk { bytes: file.metadata().map_or(0, |found| found.len()), file }).collect()
 }
 

@@ -5,7 +5,7 @@ use super::link::{self, LAST_PART, PART, ROTATE, Session};
 use base::id::{InstanceId, Segment};
 use futures::{SinkExt, StreamExt};
 use host::storage;
-use host::storage::volumes::replica::Tails;
+use host::storage::volumes::points::Tails;
 use lxd_member::context::Context;
 use lxd_member::db::tables::replicas;
 use lxd_member::error::{Error, ErrorContext, Result};

@@ -1,7 +1,7 @@
 //! The changes of a machine that only a round takes to its holders, because they do not pass through its disks.
 
 use crate::replicas::scope::Scope;
-use host::storage::volumes::replica::Unmirrored;
+use host::storage::volumes::points::Unmirrored;
 use lxd_member::context::Context;
 use lxd_resources::pools::volume_path;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! One round: the owner of a group of instances brings their replicas on one holder up to date.
+//! The round with which the owner of a group of instances brings their replicas on one holder up to date.
 
 mod point;
 mod snapshots;
@@ -7,7 +7,8 @@ use super::holder::{Share, replaced};
 use super::mirror::{self, tails};
 use super::scope::{self, Scope};
 use super::sender::{Base, Sender};
-use super::{group, retention, shared, store, store_error, tracking};
+use super::{group, retention, shared, store, store_error};
+use crate::data::tracking;
 use base::clock;
 use base::id::{InstanceId, MemberId, PointId, SnapshotId};
 use base::limits::{FIRST_ROUNDS_MAX, ROUNDS_MAX};
@@ -297,7 +298,7 @@ impl<'a> Round<'a> {
             if scope.instance.row.node == self.ctx.node.id() {
                 let needed = needed_points(&scope);
                 store.prune(&needed, &present).await.map_err(store_error)?;
-                tracking::keep(self.ctx, id, &needed).await;
+                tracking::forget_unused(self.ctx, id).await;
 
                 // This member may have been a holder before.
                 tails::blocking(move || store.prune_tails(None, &segments)).await?;
@@ -318,14 +319,16 @@ pub async fn end_pauses(ctx: &Context) {
 
 /// Returns the points that the owner of an instance keeps: the bases of its holders, and everything that may be on its way.
 fn needed_points(scope: &Scope) -> Vec<PointId> {
-    let bases = scope.replicas.iter().filter_map(|replica| Some(replica.contents.as_ref()?.point));
-    let pending = scope.replicas.iter().filter_map(|replica| replica.pending);
-
     let own = scope.volumes.iter().flat_map(|volume| volume.snapshots.iter().copied());
     let remains = scope.failovers.iter().flat_map(|failover| &failover.remains);
     let expected =
         remains.flat_map(|remainder| remainder.snapshots.iter().chain([&remainder.lost]));
     let snapshots = own.chain(expected.map(|snapshot| snapshot.id));
 
-    bases.chain(pending).chain(snapshots.map(SnapshotId::point)).collect()
+    scope
+        .replicas
+        .iter()
+        .flat_map(Replica::points)
+        .chain(snapshots.map(SnapshotId::point))
+        .collect()
 }

@@ -3,42 +3,29 @@
 use super::super::holder::{Share, Step, Stock, replaced};
 use super::super::mirror::{self, Assurance};
 use super::super::scope::Scope;
-use super::super::sender::{Base, Sender};
-use super::super::tracking::{self, Tracked};
-use super::super::{pause_lock, pool, shared, store, store_error};
+use super::super::sender::{Base, Destination, Sender};
+use super::super::{shared, store, store_error};
 use super::{Committed, LaterWrites, Occasion, Pending, Round};
-use crate::data::file_leases::FileLeases;
-use crate::data::pause;
-use base::clock;
+use crate::data::round::{self, Receiver, Track, Turn};
 use base::id::PointId;
 use futures::FutureExt;
+use futures::future::BoxFuture;
 use host::instance::Mark;
-use host::storage::Pool;
-use host::storage::volumes::replica::{Capture, SectionHeader, Source};
-use jiff::Timestamp;
+use host::storage::volumes::points::{Capture, Source};
 use lxd_member::db::tables::replicas::{PointContents, Replicated};
 use lxd_member::error::Result;
-use lxd_member::jobs::Job;
 use lxd_resources::model::locks::{instance_locks, volume_lock};
 use shared_api::config::{Devices, device};
 use shared_api::instances::identity::{BASE_IMAGE, image_keys};
 
-/// A volume that is being sent.
-struct Track<'a> {
-    sender: &'a Sender<'a>,
-    /// The volume with the snapshots that the holder has.
-    volume: Replicated,
-    pool: Pool,
-    capture: Capture,
-    has_base: bool,
-}
-
-/// The volumes of the instances at one moment.
-struct Fixed {
-    /// The last section of each volume, which has yet to be sent.
-    parts: Vec<SectionHeader>,
-    /// A time just before that moment.
-    taken: Timestamp,
+/// The holder of the replicas while it receives a point.
+struct Holder<'a> {
+    round: &'a Round<'a>,
+    all: &'a [Pending<'a>],
+    /// The volumes with the snapshots that the holder has, in the order of their tracks.
+    stores: Vec<Destination<'a>>,
+    /// Whether only changes are sent of all volumes.
+    has_bases: bool,
 }
 
 impl Round<'_> {
@@ -56,18 +43,23 @@ impl Round<'_> {
         }
         let assurance = self.attach(all, later).boxed().await?;
 
-        let mut tracks = Vec::new();
+        let mut holder = Holder { round: self, all, stores: Vec::new(), has_bases: true };
+        let mut captures = Vec::new();
         for (Pending { sender, scope }, (base, stocks)) in all.iter().zip(stocks) {
             for (volume, stock) in scope.volumes.iter().zip(stocks) {
-                tracks.push(Track::begin(sender, volume, stock, point, base).await?);
+                captures.push(holder.add(sender, volume, stock, point, base).await?);
             }
         }
-        let taken = self.send_tracks(all, &mut tracks).boxed().await?;
 
-        let mut volumes = Vec::new();
-        for Track { capture, volume, .. } in tracks {
+        let mut tracks = Vec::new();
+        for (capture, Destination { sender, volume }) in captures.iter_mut().zip(&holder.stores) {
+            tracks.push(Track { capture, writer: volume.length.map(|_| sender.instance) });
+        }
+        let round = round::Round { ctx: self.ctx, users: self.ids, receiver: &holder };
+        let taken = round.run(&mut tracks).boxed().await?;
+
+        for capture in captures {
             capture.finish().await.map_err(store_error)?;
-            volumes.push(volume);
         }
 
         // A disk that has failed during the round can look like an empty volume.
@@ -77,7 +69,7 @@ impl Round<'_> {
 
         // A link that fails after this check cancels the round, or makes its result stale.
         let tail = assurance.as_ref().map(Assurance::tail).transpose()?.flatten();
-        let mut volumes = volumes.into_iter();
+        let mut volumes = holder.stores.into_iter().map(|store| store.volume);
         let share = |Pending { scope, .. }: &Pending<'_>| {
             let volumes = volumes.by_ref().take(scope.volumes.len()).collect();
             let disks = disks(&scope.instance.devices);
@@ -105,56 +97,6 @@ impl Round<'_> {
         Ok(Committed { shares, taken })
     }
 
-    /// Sends the data of all volumes, and returns the time of its moment.
-    async fn send_tracks(
-        &self,
-        all: &[Pending<'_>],
-        tracks: &mut [Track<'_>],
-    ) -> Result<Timestamp> {
-        // The live passes would wait for one lease after the other, and keep their turn meanwhile.
-        let pools = Vec::from_iter(tracks.iter().map(|track| track.pool.clone()));
-        let mut leases = FileLeases::new(self.ctx, self.ids, &pools);
-        leases.recall().await?;
-
-        let turns = &shared::state(self.ctx).turns;
-        let has_bases = tracks.iter().all(|track| track.has_base);
-        let turns = if has_bases { &turns.later } else { &turns.first };
-        let turn = self.wait_for(turns).await;
-        for Track { sender, capture, volume, .. } in &mut *tracks {
-            sender.send_live(capture, volume).await?;
-        }
-
-        // A second pause has to capture all volumes again, which drivers that copy them cannot do.
-        let is_running = self.ids.iter().any(|id| self.ctx.runtime.is_running(*id));
-        if is_running && tracks.iter().all(|track| track.capture.is_live()) {
-            for track in &mut *tracks {
-                track.capture.skip_quiet().await.map_err(store_error)?;
-            }
-        }
-
-        // Another job can lock an instance for a long time.
-        drop(turn);
-        loop {
-            let Fixed { parts, taken } = self.fix(all, &pools, tracks).await?;
-            let is_complete = self.confirm_all(tracks).await?;
-
-            let _turn = self.wait_for(turns).await;
-            for (Track { sender, capture, volume, .. }, part) in tracks.iter_mut().zip(parts) {
-                sender.send(capture, volume, part).await?;
-            }
-            if is_complete {
-                return Ok(taken);
-            }
-
-            // The second pause skips nothing, so it is the last.
-            self.require_volumes(all).await?;
-            for Track { sender, capture, volume, .. } in &mut *tracks {
-                capture.reopen();
-                sender.send_live(capture, volume).await?;
-            }
-        }
-    }
-
     /// Begins the tail for the point of a pending round, if it is to be in sync.
     async fn attach(&self, all: &[Pending<'_>], later: LaterWrites) -> Result<Option<Assurance>> {
         let [Pending { scope, .. }] = all else { return Ok(None) };
@@ -170,13 +112,8 @@ impl Round<'_> {
         mirror::attach(self.ctx, scope, self.holder).await.map(Some)
     }
 
-    /// Captures all volumes at one moment. The instances are paused if there are several volumes, or if a pool needs that.
-    async fn fix(
-        &self,
-        all: &[Pending<'_>],
-        pools: &[Pool],
-        tracks: &mut [Track<'_>],
-    ) -> Result<Fixed> {
+    /// Locks the instances and their volumes for the capture of a point.
+    async fn admit_capture(&self, all: &[Pending<'_>]) -> Result<Turn<'_>> {
         let Self { ctx, ids, .. } = *self;
         let mut instances = Vec::new();
         let mut customs = Vec::new();
@@ -186,54 +123,16 @@ impl Round<'_> {
                 customs.extend(scope.volumes.iter().skip(1).map(|volume| volume_lock(volume.id)));
             }
         }
-        let _instances = ctx.jobs.lock(instances).await;
-        let _volumes = ctx.jobs.lock(customs).await;
+        let _locks = vec![ctx.jobs.lock(instances).await, ctx.jobs.lock(customs).await];
 
         // The turn precedes the check for a stop, so `end_pauses` waits for each regular round that passes it.
-        let _turn = self.wait_for(&shared::state(ctx).turns.captures).await;
+        let _permit = self.wait_for(&shared::state(ctx).turns.captures).await;
         let is_revoked = ids.iter().any(|id| ctx.runtime.mark(*id) == Some(Mark::Revoked));
         if self.occasion == Occasion::Regular && (ctx.stop.is_cancelled() || is_revoked) {
             return Err(replaced());
         }
 
-        self.require_volumes(all).await?;
-        let mut tracked = Vec::new();
-        for Track { sender, capture, volume, .. } in &mut *tracks {
-            capture.prepare().await.map_err(store_error)?;
-            tracked.push(Tracked::begin(ctx, sender.instance, volume, capture.part).await);
-        }
-
-        let needs_pause =
-            tracks.len() > 1 || tracks.iter().any(|track| track.capture.needs_pause());
-        let paused = if needs_pause { ids } else { &[] };
-        let temporary = paused.iter().copied().filter(|id| !pause::is_indefinite(ctx, *id));
-        let locks = Vec::from_iter(temporary.map(pause_lock));
-        let fixed = async {
-            let mut parts = Vec::new();
-            let taken = clock::now();
-            for (track, tracked) in tracks.iter_mut().zip(tracked) {
-                parts.push(tracking::fix(&mut track.capture, tracked).await?);
-            }
-            Ok(Fixed { parts, taken })
-        };
-
-        let steps = async |job: &mut Job| pause::during(ctx, job, paused, pools, fixed).await;
-        ctx.jobs.run(ctx, "Reading instance", locks, steps).await
-    }
-
-    /// Returns whether the last sections of all captures complete the point.
-    async fn confirm_all(&self, tracks: &mut [Track<'_>]) -> Result<bool> {
-        for Track { capture, .. } in tracks {
-            if !capture.is_live() {
-                continue;
-            }
-
-            let _turn = self.wait_for(&shared::state(self.ctx).turns.checks).await;
-            if !capture.confirm().await.map_err(store_error)? {
-                return Ok(false);
-            }
-        }
-        Ok(true)
+        self.require_volumes(all).await.map(|()| Turn { _permit, _locks })
     }
 
     /// Returns an error if a replica has ended, or if the paths of the volumes may belong to other ones by now, or if
@@ -249,24 +148,50 @@ impl Round<'_> {
     }
 }
 
-impl<'a> Track<'a> {
+impl<'a> Holder<'a> {
     /// Begins the capture of a volume. Only the changes since `base` are sent if both members have it.
-    async fn begin(
+    async fn add(
+        &mut self,
         sender: &'a Sender<'a>,
         volume: &Replicated,
         stock: Stock,
         point: PointId,
         base: Option<PointId>,
-    ) -> Result<Self> {
+    ) -> Result<Capture> {
         let store = store(sender.ctx, sender.instance, volume).await?;
         let base = base.filter(|base| stock.has_base && store.can_send_from(*base));
         let capture = store.begin(Source::Volume(volume.name.on_host()), point, base, stock.format);
-        let capture = capture.await.map_err(store_error)?;
+        let capture = Box::pin(capture).await.map_err(store_error)?;
 
-        let pool = pool(sender.ctx, volume).await?;
         let mut volume = volume.clone();
         volume.snapshots.retain(|id| stock.snapshots.contains(id));
-        Ok(Self { sender, volume, pool, capture, has_base: base.is_some() })
+        self.stores.push(Destination { sender, volume });
+        self.has_bases &= base.is_some();
+        Ok(capture)
+    }
+
+    async fn wait_for(&self, step: round::Step) -> Result<Turn<'_>> {
+        let turns = &shared::state(self.round.ctx).turns;
+        let limit = match step {
+            round::Step::Send if self.has_bases => &turns.later,
+            round::Step::Send => &turns.first,
+            round::Step::Confirm => &turns.checks,
+            round::Step::Fix => return self.round.admit_capture(self.all).await,
+            round::Step::Reopen => {
+                return self.round.require_volumes(self.all).await.map(|()| Turn::default());
+            }
+        };
+        Ok(Turn { _permit: self.round.wait_for(limit).await, ..Turn::default() })
+    }
+}
+
+impl Receiver for Holder<'_> {
+    fn take<'a>(&'a self, track: usize, capture: &'a mut Capture) -> BoxFuture<'a, Result<()>> {
+        self.stores[track].take(track, capture)
+    }
+
+    fn admit(&self, step: round::Step) -> BoxFuture<'_, Result<Turn<'_>>> {
+        self.wait_for(step).boxed()
     }
 }
 

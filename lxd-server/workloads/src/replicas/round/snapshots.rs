@@ -6,7 +6,7 @@ use super::super::sender::Sender;
 use super::super::{shared, store};
 use super::{Occasion, Pending, Round};
 use base::id::{PointId, SnapshotId};
-use host::storage::volumes::replica::Source;
+use host::storage::volumes::points::Source;
 use lxd_member::db::tables::replicas::{PointContents, Replicated};
 use lxd_member::db::tables::{snapshots, volumes as table};
 use lxd_member::error::Result;

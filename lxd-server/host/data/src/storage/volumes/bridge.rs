@@ -5,7 +5,6 @@ use std::io::{self, BufWriter, Cursor, ErrorKind, Read, Write};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::mpsc;
 
-use super::frames::{Reader, Writer};
 use crate::storage::{Error, blocking};
 
 /// The bytes that are passed between the threads at a time.
@@ -41,29 +40,11 @@ pub(super) async fn produce<T: Send + 'static>(
     forwarded.map_err(|_| Error::Interrupted).and(done)
 }
 
-/// Like [`produce`], for the frames of a section. The caller ends the section.
-pub(super) async fn produce_frames<T: Send + 'static>(
-    frames: &mut Writer<impl AsyncWrite + Unpin>,
-    work: impl FnOnce(&mut dyn Write) -> Result<T, Error> + Send + 'static,
-) -> Result<T, Error> {
-    let (sender, mut chunks) = mpsc::channel(CHUNKS);
-    let work = write_chunks(sender, work);
-    let forward = async move {
-        while let Some(chunk) = chunks.recv().await {
-            frames.send(chunk.into()).await?;
-        }
-        Ok(())
-    };
-
-    let (done, forwarded) = tokio::join!(work, forward);
-    forwarded.and(done)
-}
-
 /// Runs blocking work that reads from a stream. For the work, an error of the stream is its end.
-pub(super) async fn consume(
+pub(super) async fn consume<T: Send + 'static>(
     mut from: impl AsyncRead + Unpin,
-    work: impl FnOnce(&mut dyn Read) -> Result<(), Error> + Send + 'static,
-) -> Result<(), Error> {
+    work: impl FnOnce(&mut dyn Read) -> Result<T, Error> + Send + 'static,
+) -> Result<T, Error> {
     let (sender, chunks) = mpsc::channel(CHUNKS);
     let work = blocking(move || work(&mut Input { chunks, current: Cursor::default() }));
     let forward = async move {
@@ -81,24 +62,6 @@ pub(super) async fn consume(
         done = &mut work => done,
         () = forward => work.await,
     }
-}
-
-/// Like [`consume`], for the frames of a section.
-pub(super) async fn consume_frames<T: Send + 'static>(
-    frames: &mut Reader<impl AsyncRead + Unpin>,
-    work: impl FnOnce(&mut dyn Read) -> Result<T, Error> + Send + 'static,
-) -> Result<T, Error> {
-    let (sender, chunks) = mpsc::channel(CHUNKS);
-    let work = blocking(move || work(&mut Input { chunks, current: Cursor::default() }));
-    let forward = async move {
-        while let Some(frame) = frames.next().await? {
-            sender.send(frame.into()).await.map_err(|_| Error::Interrupted)?;
-        }
-        Ok(())
-    };
-
-    let (done, forwarded) = tokio::join!(work, forward);
-    done.and_then(|done| forwarded.map(|()| done))
 }
 
 async fn write_chunks<T: Send + 'static>(

@@ -143,6 +143,31 @@ impl Draft {
     }
 }
 
+/// Writes new data to disk, moves or copies it to its claimed place, and returns that.
+pub(in crate::storage) async fn place(
+    pool: &Pool,
+    driver: &Kind,
+    claim: &Claim,
+    snapshot: Option<&str>,
+    new: &Path,
+) -> Result<PathBuf, Error> {
+    // The copy of a subvolume would also flush the files, but without reporting errors.
+    driver.flush_volume(new).await?;
+    if driver.copies_at_once() {
+        // The next snapshot may be created as the changes since this one.
+        let copy = Draft::of(pool, claim, snapshot, Some(new), TemporaryId::new(0)).await?;
+        return copy.complete().await;
+    }
+
+    let path = claim.prepare(pool, snapshot)?;
+    rename(new, &path).await?;
+
+    if snapshot.is_some() {
+        driver.protect_volume(&path, true).await?;
+    }
+    Ok(path)
+}
+
 async fn create_empty(driver: &Kind, volume: &Volume, path: &Path) -> Result<(), Error> {
     driver.create_volume(path).await?;
 

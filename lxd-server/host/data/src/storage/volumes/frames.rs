@@ -1,4 +1,4 @@
-//! The frames of a stream of volumes: the length, then the data.
+//! The frames of the sections that programs write and read: the length, then the data.
 //!
 //! An empty frame ends a section, such as a tarball. It is only sent if the section is complete.
 

@@ -12,7 +12,6 @@ mod changes;
 mod claim;
 pub(super) mod dir;
 mod draft;
-mod exchange;
 pub mod file_leases;
 pub(crate) mod flagged;
 pub mod flush;
@@ -22,12 +21,13 @@ mod moment;
 mod nested;
 pub mod owners;
 pub mod pieces;
+pub mod points;
+mod prepared;
 mod quota;
-pub mod replica;
+mod replace;
 mod room;
 pub mod space;
 mod subvolume;
-mod transfer;
 mod tree;
 mod unpack;
 
@@ -39,18 +39,13 @@ pub use archive::saved::{Differences, Saved, restore_saved};
 pub use changes::blocks::ChangedRanges;
 pub use claim::{Claim, is_temporary, snapshot_names, temporary};
 pub use draft::Draft;
-pub use exchange::{Exchange, set_snapshot_aside};
+pub(super) use draft::place;
 pub use live_copy::LiveCopy;
-pub use nested::find_unsendable;
+pub(super) use points::cache;
+pub use prepared::{Prepared, prepare};
 pub use quota::Quota;
+pub use replace::{Exchange, replace_volume, set_snapshot_aside};
 pub use room::require_room;
-pub(super) use transfer::cache;
-pub use transfer::linked::{activate_snapshot, links_files};
-pub use transfer::receive::Incoming;
-pub(super) use transfer::receive::place;
-pub use transfer::rounds::{Round, Sent};
-pub use transfer::send::{Outgoing, Sending, prepare};
-pub use transfer::{Base, Format};
 pub(crate) use tree::holes;
 pub use tree::version::Horizon;
 pub use unpack::{unpack_disk, unpack_image};
@@ -244,60 +239,6 @@ pub async fn rename_snapshot(
     rename_once(&snapshot_path(pool, volume, old), &snapshot_path(pool, volume, new)).await
 }
 
-/// Replaces the contents of a volume with those of a snapshot, at once. `size` is the limit of the volume in bytes.
-pub async fn restore_snapshot(
-    pool: &Pool,
-    volume: &Volume,
-    snapshot: &str,
-    size: Option<u64>,
-    id: TemporaryId,
-) -> Result<(), Error> {
-    let source = snapshot_path(pool, volume, snapshot);
-    let new = unfinished(pool, &id);
-    replace_files(pool, volume, size, id, driver::of(pool)?.copy_volume(&source, &new)).await
-}
-
-/// Exchanges a volume with the one that `create` puts at `.new/ID`, and deletes the former files.
-async fn replace_files(
-    pool: &Pool,
-    volume: &Volume,
-    size: Option<u64>,
-    id: TemporaryId,
-    create: impl Future<Output = Result<(), Error>>,
-) -> Result<(), Error> {
-    let driver = driver::of(pool)?;
-    let path = volume.path(&pool.path());
-    let new = unfinished(pool, &id);
-    driver.delete_volume(&new).await?;
-
-    let replaced = async {
-        create.await?;
-        if size.is_some() {
-            driver.limit_volume(pool, &new, size).await?;
-        }
-        if !driver.copies_at_once() {
-            // A power failure must not leave incomplete files in the place of the former ones.
-            driver.flush_volume(&new).await?;
-        }
-        match fs::symlink_metadata(&path) {
-            // The volume was lost, for example with a replaced disk.
-            Err(error) if error.kind() == ErrorKind::NotFound => rename(&new, &path).await,
-            _ => move_with(&new, &path, RenameFlags::EXCHANGE).await,
-        }
-    };
-
-    let replaced = replaced.await;
-    // A power failure may bring the former files back.
-    if matches!(replaced, Err(Error::Undecided(_))) {
-        return replaced;
-    }
-
-    if let Err(error) = driver.delete_volume(&new).await {
-        tracing::warn!(path = ?new, %error, "Unused files remain until the next start");
-    }
-    replaced
-}
-
 /// Returns whether a volume has a snapshot of this name.
 pub fn has_snapshot(pool: &Pool, volume: &Volume, snapshot: &str) -> bool {
     fs::symlink_metadata(snapshot_path(pool, volume, snapshot)).is_ok()
@@ -387,8 +328,11 @@ pub async fn clean(pool: &Pool) -> Result<(), Error> {
     let folder = unfinished_folder(pool);
     let driver = driver::of(pool)?;
     for entry in fs::read_dir(&folder).map_err(Error::host("read", &folder))? {
-        let entry = entry.map_err(Error::host("read", &folder))?;
-        driver.delete_volume(&entry.path()).await?;
+        let path = entry.map_err(Error::host("read", &folder))?.path();
+        match points::Store::left_at(pool, &path) {
+            Some(store) => store.delete().await?,
+            None => driver.delete_volume(&path).await?,
+        }
     }
     Ok(())
 }

@@ -26,8 +26,6 @@ pub(crate) struct Moment {
     pub(crate) is_copy: bool,
     /// Whether the files can change while they are read, and which of their versions are reliable.
     pub(crate) activity: Activity,
-    /// The changes that the source has reported. Without a report, a changed file is read completely.
-    pub(crate) ranges: ChangedRanges,
     /// The directory with the original files.
     origin: PathBuf,
     stop: CancellationToken,
@@ -38,6 +36,7 @@ pub(crate) struct Moment {
 pub(crate) struct Reading {
     tree: Tree,
     pub(crate) activity: Activity,
+    /// The changes that the source has reported. Without a report, a changed file is read completely.
     pub(crate) ranges: ChangedRanges,
     origin: PathBuf,
     _reader: OwnedRwLockReadGuard<()>,
@@ -51,7 +50,6 @@ impl Moment {
             path: path.to_owned(),
             is_copy: false,
             activity,
-            ranges: ChangedRanges::default(),
             origin: contents(path),
             stop: programs::cancellation().child_token(),
             readers: Arc::default(),
@@ -89,7 +87,7 @@ impl Moment {
         Ok(Reading {
             tree: tree.until(self.stop.clone()),
             activity: self.activity,
-            ranges: self.ranges.clone(),
+            ranges: ChangedRanges::default(),
             origin: self.origin.clone(),
             _reader: Arc::clone(&self.readers).read_owned().await,
         })

@@ -12,42 +12,19 @@ use std::path::{Component, Path};
 
 use tokio::io::{AsyncRead, AsyncWrite};
 
+use super::btrfs;
 use super::flagged::Flagged;
 use super::frames::{Reader, Writer};
 use super::subvolume::{self, Nested};
-use super::{Volume, btrfs, snapshot_path};
-use crate::storage::driver::{self, Kind};
-use crate::storage::{Error, Pool, blocking};
+use crate::storage::driver::Kind;
+use crate::storage::{Error, blocking};
 use crate::tar;
 
 /// The beginnings of the comments, which the path follows.
 const WRITABLE: &[u8] = b"subvolume ";
 const READ_ONLY: &[u8] = b"read-only subvolume ";
 
-/// Returns the reason why `btrfs send` would lose data of one of these parts of a volume. `parts` contains the names of
-/// snapshots, and `None` for the volume.
-pub async fn find_unsendable(
-    pool: &Pool,
-    volume: &Volume,
-    parts: &[Option<String>],
-) -> Result<Option<Error>, Error> {
-    let driver = driver::of(pool)?;
-    for part in parts {
-        let path = match part {
-            Some(snapshot) => snapshot_path(pool, volume, snapshot),
-            None => volume.path(&pool.path()),
-        };
-        // A part that is missing only fails if it is sent.
-        if subvolume::exists(&path)
-            && let Some(reason) = unsendable(&driver, &path).await?
-        {
-            return Ok(Some(reason));
-        }
-    }
-    Ok(None)
-}
-
-/// Like [`find_unsendable`], for one volume.
+/// Returns the reason why `btrfs send` would lose data of a volume.
 pub(super) async fn unsendable(driver: &Kind, volume: &Path) -> Result<Option<Error>, Error> {
     if let Some(nested) = list(driver, volume).await?.pop() {
         return Ok(Some(Error::NestedSubvolume(nested.path)));

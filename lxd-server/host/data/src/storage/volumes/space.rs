@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use base::id::InstanceId;
 
-use super::{Volume, dir, image_path, replica, snapshot_path};
+use super::{Volume, dir, image_path, points, snapshot_path};
 use crate::storage::driver::{self, Kind};
 use crate::storage::{Error, Pool, blocking, managed, mount};
 
@@ -44,7 +44,7 @@ impl Data {
             Self::Volume(volume) => volume.path(&pool.path()),
             Self::Snapshot(volume, name) => snapshot_path(pool, volume, name),
             Self::Image(fingerprint) => image_path(pool, fingerprint),
-            Self::Replica(instance) => replica::instance_folder(pool, *instance),
+            Self::Replica(instance) => points::instance_folder(pool, *instance),
         }
     }
 }

@@ -10,7 +10,7 @@ use crate::volumes::iso_copies;
 use crate::volumes::moving::Arriving;
 use base::failpoint::reached;
 use host::instance::{Blueprint, Machine};
-use host::storage::volumes::replica::Replay;
+use host::storage::volumes::points::Replay;
 use lxd_member::context::Context;
 use lxd_member::error::Result;
 use lxd_member::operations::Progress;

@@ -10,8 +10,8 @@ use super::machine;
 use crate::export::{Layout, Parts, Rest, Source};
 use crate::image::{self, Room};
 use crate::storage::managed::contents;
+use crate::storage::volumes::draft::place;
 use crate::storage::volumes::owners;
-use crate::storage::volumes::transfer::receive::place;
 use crate::storage::volumes::{Claim, Quota, Volume, block, close, flagged, quota, unfinished};
 use crate::storage::{Error, Pool, blocking, driver};
 

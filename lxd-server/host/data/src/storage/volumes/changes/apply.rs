@@ -32,18 +32,17 @@ struct Place {
     path: PathBuf,
 }
 
-/// Applies the next section, and returns the updated list of `incomplete` entries. Shared files are copied before they
-/// change.
+/// Applies the next section, and returns the updated list of `incomplete` entries.
 pub(crate) fn section(
     tree: &Tree,
-    shared: Shared,
     incomplete: Incomplete,
     from: &mut dyn Read,
 ) -> Result<Incomplete, Error> {
-    admitted_changes(tree, shared, incomplete, from, &mut |_| Ok(true))
+    admitted_changes(tree, Shared::default(), incomplete, from, &mut |_| Ok(true))
 }
 
-/// Like [`section()`], but skips the changes that `admit` does not want, and ends with its errors.
+/// Like [`section()`], but skips the changes that `admit` does not want, and ends with its errors. Shared files are
+/// copied before they change.
 pub(crate) fn admitted_changes(
     tree: &Tree,
     mut shared: Shared,

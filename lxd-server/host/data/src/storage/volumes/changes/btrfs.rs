@@ -16,7 +16,10 @@ pub(crate) async fn send(
     base: Option<&Path>,
     frames: &mut Writer<impl AsyncWrite + Unpin>,
 ) -> Result<(), Error> {
-    require_sendable(subvolume).await?;
+    // The stream would silently lack a part of the subvolume.
+    if let Some(reason) = nested::unsendable(&Kind::Btrfs, subvolume).await? {
+        return Err(reason);
+    }
 
     let mut program = Program::worker("btrfs").args(["send", "--quiet"]);
     if let Some(base) = base {
@@ -25,11 +28,6 @@ pub(crate) async fn send(
 
     frames.send_output(program.arg(subvolume)).await?;
     frames.end().await
-}
-
-/// Returns an error if the stream of a subvolume would silently lack a part of it.
-pub(crate) async fn require_sendable(subvolume: &Path) -> Result<(), Error> {
-    nested::unsendable(&Kind::Btrfs, subvolume).await?.map_or(Ok(()), Err)
 }
 
 /// Creates the subvolume of the next section in a folder, with the name that it has at the sender.

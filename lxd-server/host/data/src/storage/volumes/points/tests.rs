@@ -1,5 +1,6 @@
 //! Tests of replicas between `dir` pools, which need no root.
 
+mod foreign;
 mod pauses;
 mod reports;
 
@@ -15,7 +16,6 @@ use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use rustix::fs::{CWD, FileType, Mode, OFlags, XattrFlags};
 use tempfile::TempDir;
-use tokio::io::AsyncReadExt;
 
 use super::*;
 use crate::storage::volumes::changes::manifest::Manifest;
@@ -173,23 +173,26 @@ fn point(number: i64) -> PointId {
 /// Returns the sections of a capture. `edit` runs after each live pass.
 async fn record(mut capture: Capture, mut edit: impl FnMut()) -> Sections {
     let mut sections = Vec::new();
-    while let Some(part) = capture.next_live() {
-        sections.push((part, section(&mut capture).await));
+    while capture.wants_live_pass() {
+        sections.push(section(&mut capture).await);
         edit();
     }
     capture.prepare().await.unwrap();
-    sections.push((capture.fix().await.unwrap(), section(&mut capture).await));
+    sections.push(last_section(&mut capture).await);
     capture.finish().await.unwrap();
     sections
 }
 
-async fn section(capture: &mut Capture) -> Vec<u8> {
-    let (to, mut from) = tokio::io::duplex(1 << 16);
+async fn section(capture: &mut Capture) -> (SectionHeader, Vec<u8>) {
+    let header = capture.header;
     let mut data = Vec::new();
-    let (sent, read) = tokio::join!(capture.send(to), from.read_to_end(&mut data));
-    sent.unwrap();
-    read.unwrap();
-    data
+    capture.send(&mut data).await.unwrap();
+    (header, data)
+}
+
+async fn last_section(capture: &mut Capture) -> (SectionHeader, Vec<u8>) {
+    capture.fix().await.unwrap();
+    section(capture).await
 }
 
 /// Returns everything about the entries of a tree that a replica keeps.
@@ -398,7 +401,7 @@ async fn base_that_does_not_fit_is_reported() {
     assert!(matches!(pair.deliver(&sections).await, Err(Error::NoBase)));
 
     fs::write(pair.owner.manifest(point(1)), "damaged").unwrap();
-    assert_eq!(pair.begin(3, Some(1)).await.part.base, None);
+    assert_eq!(pair.begin(3, Some(1)).await.header.base, None);
     pair.round(3, Some(1)).await;
 }
 
@@ -433,11 +436,12 @@ async fn snapshot_that_is_deleted_while_it_is_sent_fails() {
     fs::create_dir_all(snapshot.join("directory")).unwrap();
     let source = Source::Snapshot(pair.volume.clone(), "s1".to_owned());
     let mut capture = pair.owner.begin(source, point(1), None, Format::Files).await.unwrap();
-    assert!(!capture.needs_pause() && capture.next_live().is_none());
+    assert!(!capture.needs_pause() && !capture.wants_live_pass());
     capture.fix().await.unwrap();
     fs::remove_dir_all(snapshot).unwrap();
-    assert!(capture.send(tokio::io::sink()).await.is_err());
-    assert!(capture.finish().await.is_err());
+    let error = capture.send(tokio::io::sink()).await.unwrap_err().to_string();
+    assert!(error.contains("s1"), "{error}");
+    assert!(matches!(capture.finish().await, Err(Error::Interrupted)));
 }
 
 #[tokio::test]
@@ -486,7 +490,7 @@ async fn reported_writes(seed: u64) {
         ranges.insert("disk".as_ref(), written);
         let mut capture = pair.begin(number, Some(number - 1)).await;
         capture.report(ranges);
-        let sections = vec![(capture.fix().await.unwrap(), section(&mut capture).await)];
+        let sections = vec![last_section(&mut capture).await];
         capture.finish().await.unwrap();
 
         pair.deliver(&sections).await.unwrap();

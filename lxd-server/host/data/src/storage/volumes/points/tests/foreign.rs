@@ -5,17 +5,14 @@ use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
-use base::id::{SnapshotId, TemporaryId};
+use base::id::{PointId, SnapshotId};
 use base::limits::TREE_DEPTH_MAX;
 use tempfile::TempDir;
 
-use super::receive::Incoming;
 use crate::storage::volumes::changes::section::{self, Action};
-use crate::storage::volumes::frames::Writer;
+use crate::storage::volumes::points::{DESCRIBED, Format, SectionHeader, Staging};
 use crate::storage::volumes::{Claim, Limits, Quota, Volume, snapshot_path, temporary};
 use crate::storage::{Pool, dir};
-
-const ID: TemporaryId = TemporaryId::new(1);
 
 /// A volume of at most 1 MiB with the file `kept`, and with the link `out` to an empty directory outside of it.
 struct Target {
@@ -54,22 +51,26 @@ impl Target {
         }
         section::end(&mut changed).unwrap();
 
-        let mut stream = Vec::new();
-        let mut frames = Writer::new(&mut stream);
-        frames.send_value(1).await.unwrap();
-        frames.send(changed.into()).await.unwrap();
-        frames.end().await.unwrap();
-        drop(frames);
+        let header = SectionHeader::first(PointId::new(1), Some(DESCRIBED), Format::Files);
+        self.receive_section(header, &changed).await
+    }
 
+    async fn receive_section(&self, header: SectionHeader, data: &[u8]) -> Result<PathBuf, String> {
         let name = temporary(SnapshotId::random());
         let claim = Claim::snapshots(&self.pool, &self.volume, [&name]).unwrap();
         let quota = Quota { volume: Some(1 << 20), project: None };
         let limits = Limits { quota, block_bytes: None };
-        let mut incoming = Incoming::foreign(&self.pool, &claim, limits).await.unwrap();
-        incoming.reuse(ID).await.unwrap();
+        let names = [Some(name.clone())];
+        let mut staging = Staging::foreign(&self.pool, &claim, &names, limits).await.unwrap();
+        staging.describe().await.unwrap();
 
-        let received = incoming.receive(&[Some(name.clone())], ID, &stream[..]).await;
-        incoming.delete().await.unwrap();
+        let received = async {
+            staging.receive(header, data).await?;
+            staging.complete().await?;
+            staging.activate().await
+        };
+        let received = Box::pin(received).await;
+        staging.delete().await.unwrap();
         received.map_err(|error| error.to_string())?;
         Ok(snapshot_path(&self.pool, &self.volume, &name))
     }
@@ -125,4 +126,24 @@ async fn directories_that_are_too_deep_to_delete_are_rejected() {
     let path = format!(".{}", "/d".repeat(TREE_DEPTH_MAX + 1));
     let error = Target::new().receive(&[(&path, Action::Directory, &[])]).await.unwrap_err();
     assert!(error.contains("damaged"), "{error}");
+}
+
+#[tokio::test]
+async fn no_stream_of_a_driver_is_accepted() {
+    for format in [Format::Btrfs, Format::Zfs, Format::Clones] {
+        let header = SectionHeader::first(PointId::new(1), None, format);
+        let error = Target::new().receive_section(header, b"").await.unwrap_err();
+        assert!(error.contains("damaged"), "{format:?}: {error}");
+    }
+}
+
+#[tokio::test]
+async fn a_section_only_applies_to_the_one_before() {
+    let first = SectionHeader::first(PointId::new(1), Some(DESCRIBED), Format::Files);
+    let other_base = SectionHeader { base: Some(PointId::new(2)), ..first };
+
+    for header in [other_base, SectionHeader { number: 1, ..first }] {
+        let error = Target::new().receive_section(header, &[0; 4]).await.unwrap_err();
+        assert_eq!(error, "The data did not arrive completely", "{header:?}");
+    }
 }

@@ -13,17 +13,17 @@ enum Time {
 /// number of pauses.
 async fn round(pair: &Pair, number: i64, mut edit: impl FnMut(Time)) -> usize {
     let mut capture = pair.begin(number, Some(number - 1)).await;
-    let mut sections = vec![(capture.next_live().unwrap(), section(&mut capture).await)];
+    let mut sections = vec![section(&mut capture).await];
     capture.skip_quiet().await.unwrap();
 
     let expected = loop {
         edit(Time::BeforePause);
-        let part = capture.fix().await.unwrap();
+        capture.fix().await.unwrap();
         let files = describe(&pair.path);
 
         edit(Time::AfterPause);
         let is_complete = capture.confirm().await.unwrap();
-        sections.push((part, section(&mut capture).await));
+        sections.push(section(&mut capture).await);
         if is_complete {
             break files;
         }

@@ -21,10 +21,10 @@ async fn a_write_between_a_report_and_its_pass_is_sent_with_the_next_report() {
     let mut capture = pair.begin(2, Some(1)).await;
     report(&mut capture, 0);
     disk.write_all_at(b"2", 2 * BLOCK_BYTES).unwrap();
-    let mut sections = vec![(capture.next_live().unwrap(), section(&mut capture).await)];
+    let mut sections = vec![section(&mut capture).await];
 
     report(&mut capture, 2);
-    sections.push((capture.fix().await.unwrap(), section(&mut capture).await));
+    sections.push(last_section(&mut capture).await);
     pair.deliver(&sections).await.unwrap();
     pair.holder.settle(point(2)).await.unwrap();
     assert_eq!(pair.replica(2), describe(&pair.path));

@@ -58,26 +58,27 @@ pub(super) async fn send(
 /// Creates the subvolume of a point.
 pub(super) async fn receive(
     store: &Store,
-    part: SectionHeader,
+    header: SectionHeader,
     from: impl AsyncRead + Unpin,
 ) -> Result<(), Error> {
-    if part.base.is_some_and(|base| !is_base(&store.tree(base))) {
+    if header.base.is_some_and(|base| !is_base(&store.tree(base))) {
         return Err(Error::NoBase);
     }
 
     let mut frames = Reader::new(from);
     let name = frames.next_value::<String>().await?;
-    let name = name.filter(|name| point_of(name) == Some(part.point)).ok_or(Error::Interrupted)?;
+    let name =
+        name.filter(|name| point_of(name) == Some(header.point)).ok_or(Error::Interrupted)?;
 
     let lacks_base = |failed: &Failed| NO_BASE.iter().any(|text| failed.stderr.contains(text));
     match btrfs::receive(&store.folder, &mut frames).await {
-        Err(Error::Program(failed)) if part.base.is_some() && lacks_base(&failed) => {
+        Err(Error::Program(failed)) if header.base.is_some() && lacks_base(&failed) => {
             return Err(Error::NoBase);
         }
         received => received?,
     }
 
     let received = store.folder.entry(&name);
-    let target = store.tree(part.point);
+    let target = store.tree(header.point);
     if received == target { Ok(()) } else { rename(&received, &target).await }
 }

@@ -1,19 +1,30 @@
-//! Replicas: states of a volume, called points, that another member receives as the changes since an earlier point.
+//! Points: the states of a volume that travel to replicas, moves, copies and refreshes, as the changes since an earlier one.
 //!
-//! Sender and receiver each have a [`Store`] for the volume. Only the database records which points are complete.
+//! Sender and receiver each have a [`Store`] for the volume. That of a replica lasts, and only the database records which of
+//! its points are complete. A [`Series`] and a [`Staging`] have temporary stores for one transfer.
 
+mod bases;
+pub(in crate::storage) mod cache;
 mod capture;
 mod journal;
 pub mod label;
+mod linked;
 mod native;
 mod receive;
+mod series;
+mod source;
+mod staging;
 mod tail;
 #[cfg(test)]
 mod tests;
 mod unmirrored;
 mod zfs;
 
-pub use capture::{Capture, Source};
+pub use capture::Capture;
+pub use linked::{keeping_cache, links_files};
+pub use series::{DESCRIBED, Description, Series};
+pub use source::Source;
+pub use staging::Staging;
 pub use tail::{Replay, SEGMENT_BYTES, Tails};
 pub use unmirrored::Unmirrored;
 
@@ -21,11 +32,11 @@ use std::fs;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
-use base::id::{InstanceId, PointId};
+use base::id::{InstanceId, PointId, TemporaryId};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::{Volume, flush};
+use super::{Volume, flush, unfinished};
 use crate::storage::driver::{self, Kind};
 use crate::storage::{Error, Pool, blocking, dir};
 use host_system::path::Directory;
@@ -35,6 +46,8 @@ use host_system::path::Directory;
 pub(in crate::storage) const FOLDER: &str = ".replicas";
 /// The store of an instance's root volume.
 const ROOT: &str = "root";
+/// The extension of the stores of transfers, among the unfinished volumes of a pool.
+const TRANSFER: &str = "points";
 
 /// The format in which a point is sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -46,6 +59,10 @@ pub enum Format {
     Zfs,
     /// Changed files and blocks, for all pools.
     Files,
+    /// All files as a tarball, if a transfer has nothing to compare them with, or too many of them.
+    Tar,
+    /// The name of an image in the same Ceph pool, which the receiver of a transfer clones.
+    Clones,
 }
 
 /// The description of a section, which is one stream with changes of a point.
@@ -61,7 +78,7 @@ pub struct SectionHeader {
     pub replaces_base: bool,
 }
 
-/// The points of one volume of an instance in a pool.
+/// The points of one volume in a pool.
 ///
 /// Except for the [`label`] and the [segments](base::id::Segment) of tails with their spares, the name of every entry in
 /// its folder starts with a point:
@@ -78,6 +95,23 @@ pub struct SectionHeader {
 pub struct Store {
     pool: Pool,
     folder: PathBuf,
+    /// Whether the points only serve one transfer, so that they need not outlast a crash.
+    is_transfer: bool,
+}
+
+impl SectionHeader {
+    /// Returns the header of the first section of a point whose receiver keeps the base.
+    pub fn first(point: PointId, base: Option<PointId>, format: Format) -> Self {
+        Self { point, base, format, number: 0, replaces_base: false }
+    }
+
+    /// Returns whether the section applies to the result of another one.
+    fn follows(self, former: Self) -> bool {
+        match self.number.checked_sub(1) {
+            None => self.base == Some(former.point),
+            Some(number) => (self.point, number) == (former.point, former.number),
+        }
+    }
 }
 
 impl Store {
@@ -87,7 +121,22 @@ impl Store {
             Volume::Instance(_) => ROOT.to_owned(),
             Volume::Custom { custom } => format!("custom_{custom}"),
         };
-        Self { pool: pool.clone(), folder: instance_folder(pool, instance).entry(&name) }
+        Self::at(pool, instance_folder(pool, instance).entry(&name))
+    }
+
+    /// Returns a new store for a transfer. The next start of the pool deletes it.
+    fn for_transfer(pool: &Pool) -> Self {
+        let name = format!("{}.{TRANSFER}", TemporaryId::random());
+        Self { is_transfer: true, ..Self::at(pool, unfinished(pool, &name)) }
+    }
+
+    /// Returns the store of a transfer, if an unfinished entry of a pool is one.
+    pub(super) fn left_at(pool: &Pool, path: &Path) -> Option<Self> {
+        (path.extension()? == TRANSFER).then(|| Self::at(pool, path.to_owned()))
+    }
+
+    fn at(pool: &Pool, folder: PathBuf) -> Self {
+        Self { pool: pool.clone(), folder, is_transfer: false }
     }
 
     /// Returns whether the store has the files of a point, or its pending journal.
@@ -128,6 +177,20 @@ impl Store {
             }
         }
         Ok(())
+    }
+
+    /// Deletes a point, if the store has it.
+    pub async fn discard(&self, point: PointId) -> Result<(), Error> {
+        self.prune(&[], &[point]).await
+    }
+
+    /// Deletes the store, if it exists.
+    pub(super) async fn delete(&self) -> Result<(), Error> {
+        let Some(names) = list(self.folder.clone()).await? else { return Ok(()) };
+        for name in names {
+            self.remove(&self.folder.entry(&name)).await?;
+        }
+        dir::gone(fs::remove_dir(&self.folder), &self.folder)
     }
 
     fn tree(&self, point: PointId) -> PathBuf {
@@ -176,7 +239,7 @@ impl Store {
         let mut missing = folders.into_iter().rev().filter(|folder| !folder.exists());
         missing.try_for_each(|folder| {
             dir::make(folder, 0o700)?;
-            folder.parent().map_or(Ok(()), flush::entry)
+            folder.parent().filter(|_| !self.is_transfer).map_or(Ok(()), flush::entry)
         })
     }
 
@@ -200,14 +263,10 @@ pub async fn delete(pool: &Pool, instance: InstanceId, keep: &[Volume]) -> Resul
     let folder = instance_folder(pool, instance);
     let Some(stores) = list(folder.clone()).await? else { return Ok(()) };
     for name in stores {
-        let store = Store { pool: pool.clone(), folder: folder.entry(&name) };
-        if keep.iter().any(|volume| Store::new(pool, instance, volume).folder == store.folder) {
-            continue;
+        let store = Store::at(pool, folder.entry(&name));
+        if keep.iter().all(|volume| Store::new(pool, instance, volume).folder != store.folder) {
+            store.delete().await?;
         }
-        for name in names(&store.folder)? {
-            store.remove(&store.folder.entry(&name)).await?;
-        }
-        dir::gone(fs::remove_dir(&store.folder), &store.folder)?;
     }
 
     // This fails while a store is kept.

@@ -14,7 +14,6 @@ use crate::storage::volumes::changes::apply;
 use crate::storage::volumes::changes::incomplete::Incomplete;
 use crate::storage::volumes::changes::section::{self, Action, Change};
 use crate::storage::volumes::tree::Tree;
-use crate::storage::volumes::tree::shared::Shared;
 use crate::storage::volumes::{flagged, flush};
 use crate::storage::{Error, mount};
 
@@ -97,7 +96,7 @@ pub(super) fn settle(store: &Store, point: PointId) -> Result<(), Error> {
     let tree = Tree::open(&target, store.is_btrfs())?;
     let mut incomplete = Incomplete::load(&store.incomplete(base))?;
     while !sections.fill_buf().map_err(Error::host("read", &path))?.is_empty() {
-        incomplete = apply::section(&tree, Shared::default(), incomplete, &mut sections)?;
+        incomplete = apply::section(&tree, incomplete, &mut sections)?;
     }
     incomplete.save(&store.incomplete(point))?;
 

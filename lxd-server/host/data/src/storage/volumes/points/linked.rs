@@ -1,22 +1,17 @@
 //! Refreshes of directories, whose new tree has hard links to the files that the volume keeps.
 //!
 //! Nothing writes to a linked file: it is replaced, or copied before it changes. Only the last temporary
-//! snapshot of a refresh has such links, and it is deleted when it has replaced the files of the volume.
+//! snapshot of a refresh has such links, and it is exchanged with the volume.
 
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use base::id::TemporaryId;
-
 use super::cache::Cache;
 use crate::storage::driver::{self, Kind};
 use crate::storage::volumes::tree::Tree;
 use crate::storage::volumes::tree::listing::{self, Listing};
-use crate::storage::volumes::{
-    Claim, Volume, delete_snapshot, dir, enforces_sizes, replace_files, restore_snapshot,
-    snapshot_path, unfinished,
-};
+use crate::storage::volumes::{Claim, Volume, dir};
 use crate::storage::{Error, Pool, blocking, descriptions};
 
 /// A volume whose files gain or lose hard links.
@@ -33,36 +28,20 @@ pub fn links_files(pool: &Pool, claim: &Claim) -> bool {
     claim.is_temporary() && matches!(driver::of(pool), Ok(Kind::Dir))
 }
 
-/// Replaces the contents of a volume with those of a temporary snapshot, at once. `size` is the limit of the volume in bytes.
-///
-/// The caller deletes the snapshot, if it still exists, before the volume is used. Until then, this can be repeated.
-/// The tree is linked once more, because an exchange with the snapshot itself could not be repeated after a crash.
-pub async fn activate_snapshot(
-    pool: &Pool,
-    volume: &Volume,
-    snapshot: &str,
-    size: Option<u64>,
-    id: TemporaryId,
-) -> Result<(), Error> {
-    // A file has only one project, and the former files need theirs until they are replaced.
-    let needs_project = size.is_some() && enforces_sizes(pool);
-    if needs_project || !matches!(driver::of(pool)?, Kind::Dir) {
-        return restore_snapshot(pool, volume, snapshot, size, id).await;
-    }
-
+/// Runs the steps that replace the files of a volume and delete the former ones. The cache stays valid for the files
+/// that both have shared.
+pub async fn keeping_cache<T>(pool: &Pool, volume: &Volume, steps: impl Future<Output = T>) -> T {
     // A volume that is lost or damaged cannot be listed, and has no use for its cache.
-    let linked = Linked::begin(pool, volume).await.ok();
-    let source = snapshot_path(pool, volume, snapshot);
-    let new = unfinished(pool, &id);
-    replace_files(pool, volume, size, id, dir::link(&source, &new)).await?;
+    let linked = match driver::of(pool) {
+        Ok(Kind::Dir) => Linked::begin(pool, volume).await.ok(),
+        _ => None,
+    };
 
-    // The deletion changes the versions, too. If it fails, the caller reports that.
-    if delete_snapshot(pool, volume, snapshot, id).await.is_ok()
-        && let Some(linked) = linked
-    {
+    let done = steps.await;
+    if let Some(linked) = linked {
         linked.renew_cache().await;
     }
-    Ok(())
+    done
 }
 
 impl Linked {

@@ -3,7 +3,6 @@
 //! On both sides, a point is a volume that is never mounted and has a [state](Dataset::state). A stream is received as a clone
 //! of its base, which therefore never changes. The GUID is the same on both sides, so a base works in both directions.
 
-use std::io;
 use std::path::Path;
 
 use base::id::PointId;
@@ -11,11 +10,8 @@ use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::{SectionHeader, Store};
 use crate::storage::managed;
-use crate::storage::volumes::changes::manifest::Manifest;
 use crate::storage::volumes::flush;
 use crate::storage::volumes::frames::{Reader, Writer};
-use crate::storage::volumes::moment::Moment;
-use crate::storage::volumes::tree::version::{Activity, Horizon};
 use crate::storage::zfs::Dataset;
 use crate::storage::{Error, blocking};
 
@@ -51,11 +47,11 @@ pub(super) async fn capture(store: &Store, from: &Path, point: PointId) -> Resul
 /// Sends a point as the changes since its base.
 pub(super) async fn send(
     store: &Store,
-    part: SectionHeader,
+    header: SectionHeader,
     to: impl AsyncWrite + Unpin,
 ) -> Result<(), Error> {
-    let base = part.base.map(|base| id(&store.tree(base))).transpose()?;
-    let program = dataset(store).send(&id(&store.tree(part.point))?, base.as_deref());
+    let base = header.base.map(|base| id(&store.tree(base))).transpose()?;
+    let program = dataset(store).send(&id(&store.tree(header.point))?, base.as_deref());
 
     let mut frames = Writer::new(to);
     frames.send_value(guid(store, base).await?).await?;
@@ -69,38 +65,17 @@ pub(super) async fn send(
 /// Creates the volume of a point.
 pub(super) async fn receive(
     store: &Store,
-    part: SectionHeader,
+    header: SectionHeader,
     from: impl AsyncRead + Unpin,
 ) -> Result<(), Error> {
-    let base = part.base.map(|base| id(&store.tree(base))).transpose()?;
+    let base = header.base.map(|base| id(&store.tree(base))).transpose()?;
     let mut frames = Reader::new(from);
     let expected = frames.next_value::<Option<u64>>().await?.ok_or(Error::Interrupted)?;
     if guid(store, base.clone()).await? != expected {
         return Err(Error::NoBase);
     }
-    let new = managed::reserve(&store.pool, &store.tree(part.point))?;
+    let new = managed::reserve(&store.pool, &store.tree(header.point))?;
     frames.feed(dataset(store).receive(&new, base.as_deref())).await
-}
-
-/// Reads the files of `base`, so that `point` can be sent as changed files. No stream leads back to an older snapshot.
-pub(super) async fn manifest(
-    store: &Store,
-    base: PointId,
-    point: PointId,
-) -> Result<Manifest, Error> {
-    let activity = Activity::Still(Horizon::NONE);
-    let moment =
-        Moment::capture(&store.pool, &store.tree(base), store.temporary(point), activity).await?;
-
-    let reading = moment.open().await?;
-    let read = blocking(move || {
-        let mut manifest = Manifest::default();
-        reading.send(&mut manifest, &mut io::sink()).map(|_| manifest)
-    });
-    let manifest = read.await?;
-
-    moment.delete().await?;
-    Ok(manifest)
 }
 
 fn written(store: &Store, volume: &Path, base: PointId) -> Result<Option<u64>, Error> {
