@@ -72,6 +72,22 @@ fn the_backend_of_an_ingress_without_a_floating_address_does_not_survive_its_hos
 }
 
 #[test]
+fn a_backend_depends_on_the_failover_of_its_access_service() -> Outcome {
+    let [one, _two, _three] = cluster()?;
+    let names_service = || status(&one, "web")["forward_problems"].to_string().contains("login");
+    one.on("node1").init("web", replicated(1, "manual"))?;
+    one.on("node1").init("login", json!({}))?;
+    one.post(INGRESSES, json!({"name": "public", "member": "node1"}))?;
+
+    one.post(ROUTES, route("a.org", "web", "access.service=http://login:9091/check"))?;
+    assert!(names_service());
+
+    one.patch("/1.0/instances/login", replicated(1, "manual"))?;
+    assert!(!names_service());
+    Ok(())
+}
+
+#[test]
 fn secrets_survive_an_edit_and_appear_in_no_response_or_plan() -> Outcome {
     let [one] = cluster()?;
     create(&one, "public", "acme.eab.hmac=c2VrcmV0")?;

@@ -1,5 +1,6 @@
 //! The protection of instances, custom volumes and the database, as clients, warnings and metrics show it.
 
+mod access_services;
 pub(super) mod coverage;
 pub(super) mod dry_runs;
 pub(super) mod lateness;
@@ -67,6 +68,9 @@ pub async fn list(
     let mut routed = BTreeSet::new();
     if steps.values().any(|step| is_meant_to_fail_over(&step.scope)) {
         forwards = Box::pin(floating::fragile_addresses(ctx)).await?;
+        for (id, problem) in ctx.db.read_local(access_services::without_failover).await? {
+            forwards.entry(id).or_default().insert(problem);
+        }
         routed = Box::pin(floating::behind_external_routes(ctx)).await?;
     }
 
