@@ -1,4 +1,4 @@
-# Snapshots and backups of a guest that counts on two large disks in the pool POOL.
+# Snapshots, copies and backups of a guest that counts on two large disks in the pool POOL.
 small m --storage "$POOL" -d root,size=40GiB
 lxc storage volume create "$POOL" data --type block size=40GiB --target node1
 lxc storage volume attach "$POOL" data m
@@ -31,6 +31,15 @@ eventually is_past 0
 before=$(latest)
 lxc storage volume snapshot "$POOL" data s
 one_moment "$before" "$(count custom-snapshots/default_data/s 0)" "$(count custom-snapshots/default_data/s 80000000)"
+
+# The passes of a copy to another pool only read the blocks that the machine reports.
+everywhere storage other dir
+before=$(latest)
+lxc --quiet storage volume copy "$POOL/data" other/copy --volume-only --target node1 --destination-target node1
+copy=../other/custom/default_copy
+one_moment "$before" "$(count $copy 0)" "$(count $copy 80000000)"
+cmp --ignore-initial=100M --bytes=20M "$top/$copy/root.img" "$top/custom/default_data/root.img"
+lxc storage volume delete other copy
 
 # Only a frozen file system has this file on its disk, and needs no recovery of its journal.
 guest m 'echo first >/unflushed'

@@ -24,12 +24,12 @@ use crate::tar;
 const WRITABLE: &[u8] = b"subvolume ";
 const READ_ONLY: &[u8] = b"read-only subvolume ";
 
-/// Returns the reason why `btrfs send` would lose data of a volume.
-pub(super) async fn unsendable(driver: &Kind, volume: &Path) -> Result<Option<Error>, Error> {
-    if let Some(nested) = list(driver, volume).await?.pop() {
-        return Ok(Some(Error::NestedSubvolume(nested.path)));
+/// Returns an error if `btrfs send` would silently lose data of a subvolume.
+pub(super) async fn require_sendable(volume: &Path) -> Result<(), Error> {
+    if let Some(nested) = list(&Kind::Btrfs, volume).await?.pop() {
+        return Err(Error::NestedSubvolume(nested.path));
     }
-    Ok(has_flags(driver, volume).await?.then_some(Error::FlaggedFiles))
+    if has_flags(&Kind::Btrfs, volume).await? { Err(Error::FlaggedFiles) } else { Ok(()) }
 }
 
 /// Returns whether a btrfs volume has files with flags.

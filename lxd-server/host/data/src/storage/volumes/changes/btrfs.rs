@@ -5,22 +5,15 @@ use std::path::Path;
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use crate::storage::Error;
-use crate::storage::driver::Kind;
 use crate::storage::volumes::frames::{Reader, Writer};
-use crate::storage::volumes::nested;
 use host_system::programs::Program;
 
-/// Sends a subvolume as one section. The receiver must have received `base` before.
+/// Sends a subvolume as one section, without the subvolumes and flags in it. The receiver must have received `base` before.
 pub(crate) async fn send(
     subvolume: &Path,
     base: Option<&Path>,
     frames: &mut Writer<impl AsyncWrite + Unpin>,
 ) -> Result<(), Error> {
-    // The stream would silently lack a part of the subvolume.
-    if let Some(reason) = nested::unsendable(&Kind::Btrfs, subvolume).await? {
-        return Err(reason);
-    }
-
     let mut program = Program::worker("btrfs").args(["send", "--quiet"]);
     if let Some(base) = base {
         program = program.arg("-p").arg(base);

@@ -331,6 +331,11 @@ impl Capture {
             (State::Still, Format::Files) => self.send_pass(to).await.map(drop),
             (State::Still, _) => tarball::send(self.moment()?, &mut Writer::new(to)).await,
             (State::Copied(copy), Format::Btrfs) => {
+                // The volume may have changed since the format was chosen.
+                if self.source.is_in_use() {
+                    nested::require_sendable(copy).await?;
+                }
+
                 let base = self.header.base.map(|base| self.store.tree(base));
                 native::send(copy, base.as_deref(), to).await
             }
