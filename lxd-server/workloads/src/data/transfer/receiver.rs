@@ -55,6 +55,8 @@ pub(crate) struct Delivery<'a> {
 struct Incoming<'a> {
     delivery: Delivery<'a>,
     staging: Staging<'a>,
+    /// The release of the owner, which applies to all streams.
+    release: Release,
     /// The streams that have arrived.
     rounds: u32,
 }
@@ -71,7 +73,8 @@ pub(crate) async fn fetch_together(ctx: &Context, deliveries: Vec<Delivery<'_>>)
             source.copy(ctx, pool, claim, data.purpose, parts).await?;
         } else {
             let staging = Staging::new(pool, claim, &data.names).map_err(host_error)?;
-            all.push(Incoming { delivery, staging, rounds: 0 });
+            let release = Release::of(ctx, data.owner).await?;
+            all.push(Incoming { delivery, staging, release, rounds: 0 });
         }
     }
 
@@ -168,11 +171,11 @@ impl Incoming<'_> {
     async fn receive(&mut self, ctx: &Context) -> Result<()> {
         let (format, present) = self.choose_format().await?;
         let data = &mut self.delivery.data;
-        let (request, from) = data.request(ctx, format, present).await?;
+        let (request, from) = data.request(ctx, self.release, format, present).await?;
 
         let mut bytes = 0;
         let from = InspectReader::new(from, |chunk| bytes += chunk.len());
-        let mut frames = Frames::new(match request.release.is_present() {
+        let mut frames = Frames::new(match self.release.is_present() {
             true => frames::decode(from),
             false => preceding::decode(&request, from),
         });
@@ -217,6 +220,7 @@ impl Fetch<'_> {
     async fn request(
         &self,
         ctx: &Context,
+        release: Release,
         format: Format,
         present: Description,
     ) -> Result<(DataRequest, Data)> {
@@ -224,7 +228,6 @@ impl Fetch<'_> {
         let source = source.ok_or_else(no_pool)?;
         let is_compressed =
             self.owner.is_some() && pool::is_compressed(&source.kind, &source.config);
-        let release = Release::of(ctx, self.owner).await?;
 
         let id = TemporaryId::random();
         let request = DataRequest {
