@@ -71,9 +71,13 @@ fn the_guest_continues_on_its_member_after_a_failure() -> Outcome {
     launch(&one, json!({}))?;
     one.containers.take_calls();
 
-    for (member, fault) in [(&two, Fault::Start), (&two, Fault::Memory), (&one, Fault::Memory)] {
+    for (member, fault, error) in [
+        (&two, Fault::Start, "the host has a fault"),
+        (&two, Fault::Memory, "Failed to move the running machine"),
+        (&one, Fault::Memory, "Failed to move the running machine"),
+    ] {
         member.containers.set_fault(Some(fault));
-        assert!(while_writing(&[&one, &two], &one, || move_live(&one, "node2")).is_err());
+        rejected(while_writing(&[&one, &two], &one, || move_live(&one, "node2")), error);
         member.containers.set_fault(None);
 
         store(&one, ROOT, SLOTS, 1);

@@ -25,7 +25,7 @@ fn an_instance_of_an_offline_member_is_shown_and_deleted_by_force() -> Outcome {
         one.block_on(read).ok().flatten().map(|member| member.online)
     };
     wait_until_eq(is_online, Some(false));
-    assert!(one.delete(WEB).is_err());
+    rejected(one.delete(WEB), "cannot be reached");
     rejected(one.delete("/1.0/instances/safe?force=1"), "Container is protected");
     wait_until_eq(|| one.delete(FORCED).map(drop), Ok(()));
     one.on("node1").launch("web", json!({}))?;

@@ -1,6 +1,6 @@
 //! The boundary around restricted projects, with real traffic. The suite `upgrade` has the matrix after an upgrade.
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result};
 use tests::{
     cluster::BRIDGE,
     daemon::LIMIT,
@@ -10,6 +10,8 @@ use tests::{
     reach::{self, LAN, Parties, allow, request},
     wait::wait_until,
 };
+
+use crate::commands::unanswered;
 
 /// Forms a cluster, and adds the host in the LAN.
 fn form(name: &str, members: u8) -> Result<(Site, Parties)> {
@@ -25,7 +27,7 @@ fn succeeds(rack: &Rack, party: &str, script: &str) -> Result<()> {
 }
 
 fn fails(rack: &Rack, party: &str, script: &str) -> Result<()> {
-    ensure!(reach::sh(rack, party, script).is_err(), "{party} has succeeded with: {script}");
+    unanswered(reach::sh(rack, party, script)).with_context(|| format!("{party}: {script}"))?;
     Ok(())
 }
 

@@ -34,7 +34,7 @@ fn all_members_use_the_new_certificate() -> Result<()> {
     let other = pair(first, "other")?;
     for (certificate, key) in [(&one.0, &other.1), (&one.1, &one.0)] {
         let update = ["cluster", "update-certificate", certificate, key];
-        ensure!(first.lxc(&update).is_err(), "accepted {certificate} with {key}");
+        refused(first.lxc(&update), "The cluster certificate cannot be replaced")?;
     }
     ensure!(
         certificate_of(third)? == before && !client.lxc(&["cluster", "list", "c:"])?.is_empty()

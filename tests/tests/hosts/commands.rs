@@ -245,6 +245,16 @@ pub(crate) fn fails(host: &Host, arguments: &[&str], input: &str) -> Result<Stri
     String::from_utf8(output.stderr).context("read stderr")
 }
 
+/// Checks that a probe such as ping, curl or pgrep has run, and has found nothing.
+pub(crate) fn unanswered<T>(result: Result<T>) -> Result<()> {
+    let error = format!("{:#}", result.err().context("the probe has succeeded")?);
+    // These show that the client has failed, or that the program is missing.
+    let has_not_run =
+        ["Error: ", "status: 126", "status: 127"].iter().any(|text| error.contains(text));
+    ensure!(error.contains("ended with exit status") && !has_not_run, "{error}");
+    Ok(())
+}
+
 /// Checks that a command fails with this text.
 pub(crate) fn refused<T>(result: Result<T>, text: &str) -> Result<()> {
     let error = result.err().with_context(|| format!("no error: {text}"))?;

@@ -19,6 +19,8 @@ use tests::{
 };
 use tokio_tungstenite::WebSocketStream;
 
+use crate::commands::refused;
+
 const LIFECYCLE: &str = "/1.0/events?type=lifecycle";
 
 #[test]
@@ -70,8 +72,7 @@ fn clients_receive_events_of_other_members_only_in_their_projects() -> Result<()
         let expected = ("node2".to_owned(), "/1.0/profiles/shown?project=web".to_owned());
         ensure!(seen == expected, "{seen:?}");
         let rejected = client.websocket("/1.0/events?project=secret").await;
-        ensure!(rejected.is_err(), "a client receives events of a project without permission");
-        Ok(())
+        refused(rejected, "403")
     })?;
     rack.finish()
 }

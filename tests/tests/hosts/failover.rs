@@ -14,6 +14,7 @@ use tests::{
     wait::wait_until,
 };
 
+use crate::commands::unanswered;
 use crate::instances::{address, in_web, state};
 
 /// The address of a forward at node3.
@@ -59,7 +60,7 @@ fn an_instance_survives_a_power_loss_and_keeps_its_newer_data() -> Result<()> {
     let client = site.host(2);
     let lost = protection::wait_delivered(client, "web")?.snapshot;
     ensure!(lost.starts_with("lost-"), "{lost:?}");
-    ensure!(site.host(0).sh("pgrep httpd").is_err(), "the former owner runs the instance");
+    unanswered(site.host(0).sh("pgrep httpd"))?;
     let rescued = client.sh(&format!(
         "lxc copy --quiet web/{lost} rescue; lxc file pull --quiet rescue/file -; lxc delete rescue"
     ))?;

@@ -13,6 +13,7 @@ use tests::{
     wait::wait_until,
 };
 
+use crate::commands::unanswered;
 use crate::instances;
 
 /// The policy and the chain that Docker adds, with the module `br_netfilter`.
@@ -46,7 +47,7 @@ fn the_command_for_docker_connects_instances() -> Result<()> {
             "Docker blocks outgoing traffic and traffic between instances in the network lxdbr0";
         ensure!(problem.contains(text), "{problem}");
         ensure!(commands.contains(&format!("ip6tables-{variant} -I DOCKER-USER")), "{commands}");
-        ensure!(ping(host, "a", &other).is_err());
+        unanswered(ping(host, "a", &other))?;
         apply(host, &commands)?;
         for target in [&*other, "10.0.0.250", "-6 b.lxd"] {
             wait_until(target, LIMIT, || ping(host, "a", target).ok())?;

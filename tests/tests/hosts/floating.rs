@@ -10,6 +10,7 @@ use tests::{
     wait::wait_until,
 };
 
+use crate::commands::unanswered;
 use crate::instances::address;
 
 const FLOATING_V6: &str = "fd00:1::50";
@@ -68,7 +69,7 @@ fn an_address_is_checked_and_only_exposes_the_api_on_request() -> Result<()> {
     first.sh(&format!("lxc network forward create {BRIDGE} {FLOATING} floating=true"))?;
     outside.sh(&format!("busybox ping -c 1 {FLOATING}"))?;
     let api = format!("curl -fsSk https://{FLOATING}:8443/1.0");
-    ensure!(outside.sh(&format!("{api} --max-time 1")).is_err());
+    unanswered(outside.sh(&format!("{api} --max-time 1")))?;
     ensure!(!first.sh("lxc info")?.contains(&FLOATING.to_string()));
 
     // The first member listens on all addresses, and the second one on its own.

@@ -5,6 +5,7 @@ use tests::{
     cluster::Cluster, daemon::LIMIT, flavour::Flavour, host::Host, rack::Rack, wait::wait_until,
 };
 
+use crate::commands::unanswered;
 use crate::instances;
 
 /// Prints the address that DHCPv6 offers and its lifetime. Debian's busybox has no client for it.
@@ -111,7 +112,8 @@ fn a_network_connects_24_instances_on_4_members() -> Result<()> {
         rack.hosts[1]
             .sh(&format!("busybox arping -D -f -w 1 -I {bridge} {address} | grep 'reply from'"))
     };
-    ensure!(arping("lxdbr0").is_ok() && arping("blue").is_err());
+    arping("lxdbr0")?;
+    unanswered(arping("blue"))?;
 
     // A lost member does not affect the others. After its removal, they no longer accept its packets.
     let lost = &rack.hosts[3];
@@ -125,7 +127,7 @@ fn a_network_connects_24_instances_on_4_members() -> Result<()> {
     })?;
     rack.restore_links()?;
     wait_until("the host is connected", LIMIT, || ping(lost, "10.0.0.1").ok())?;
-    ensure!(ping(lost, &address).is_err());
+    unanswered(ping(lost, &address))?;
     rack.finish()
 }
 
@@ -212,7 +214,7 @@ fn dhcp_and_dns_follow_the_keys_of_the_network() -> Result<()> {
     let register =
         || instances::in_web(near, "udhcpc -n -q -i eth0 -x hostname:chosen -s /etc/lease");
     register()?;
-    ensure!(lookup("chosen").is_err());
+    unanswered(lookup("chosen"))?;
     near.lxc(&["network", "set", "lxdbr0", "dns.mode=dynamic"])?;
     wait_until("the chosen name resolves", LIMIT, || {
         register().and_then(|_| lookup("chosen")).ok()

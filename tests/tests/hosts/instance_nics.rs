@@ -10,7 +10,7 @@ use tests::{
     wait::wait_until,
 };
 
-use crate::commands::refused;
+use crate::commands::{refused, unanswered};
 use crate::instances::{address, in_web, state};
 
 /// Bytes per transfer, a little more than the two megabytes that are not limited.
@@ -73,7 +73,7 @@ fn filters(host: &Host, set: &Set<'_>, other: &str) -> Result<()> {
     let original = in_web(host, "cat /sys/class/net/eth0/address")?;
     let change = |address: &str| in_web(host, &format!("ip link set eth0 address {address}"));
     change("00:16:3e:ff:ff:ff")?;
-    ensure!(in_web(host, &format!("ping -c 1 -W 1 {other}")).is_err());
+    unanswered(in_web(host, &format!("ping -c 1 -W 1 {other}")))?;
     change(original.trim())?;
     ensure!(in_web(host, &format!("ping -c 1 -W 5 {other}")).is_ok());
     set("web", &["security.mac_filtering=false"]).map(drop)

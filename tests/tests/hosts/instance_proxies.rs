@@ -6,7 +6,7 @@ use tests::{
     wait::wait_until,
 };
 
-use crate::commands::refused;
+use crate::commands::{refused, unanswered};
 use crate::instances::{address, in_web, state};
 
 #[test]
@@ -57,7 +57,7 @@ fn proxies_forward_connections_without_the_daemon() -> Result<()> {
     owner.lxc(&["config", "device", "remove", "web", "file"])?;
     refused(owner.sh("ls /run/web.socket"), "No such file")?;
     owner.lxc(&["stop", "web"])?;
-    ensure!(outside.sh("curl -s http://10.0.0.1:8080/").is_err());
+    unanswered(outside.sh("curl -s http://10.0.0.1:8080/"))?;
     ensure!(!owner.sh("cat /proc/[0-9]*/cmdline | tr '\\0' ' '")?.contains("forkproxy"));
     rack.finish()
 }

@@ -10,6 +10,7 @@ use tests::{
     wait::wait_until,
 };
 
+use crate::commands::unanswered;
 use crate::instances::{address, in_web};
 
 /// An address that both members have. The outside host has a route to one of them.
@@ -30,7 +31,7 @@ fn forwards_reach_instances_through_any_member() -> Result<()> {
         for port in [8080, 8081] {
             ensure!(get(outside, host, port)? == "hello\n");
         }
-        ensure!(get(outside, host, 80).is_err());
+        unanswered(get(outside, host, 80))?;
         ensure!(host.sh(&format!("curl -sS http://{LISTEN}:8080/"))? == "hello\n");
     }
     // The instance also reaches itself, and sees the addresses of clients that its member forwards.
@@ -70,7 +71,7 @@ fn survives_kills(cluster: &mut Cluster, [owner, other, outside]: [&Host; 3]) ->
         outside.sh("curl -sS --max-time 2 http://192.0.2.6/").ok()
     })?;
     forward(other, &["delete", BRIDGE, LISTEN, "--target", &owner.name])?;
-    ensure!(get(outside, owner, 8080).is_err());
+    unanswered(get(outside, owner, 8080))?;
     ensure!(get(outside, other, 8080)? == "hello\n");
     Ok(())
 }
@@ -85,13 +86,15 @@ fn acls_filter_the_traffic_of_all_members() -> Result<()> {
         outside.sh(&format!("curl -sS --max-time 2 http://{web}/"))
     };
     let leaves = || in_web(owner, "ping -c 1 -W 1 10.0.0.3").is_ok();
-    ensure!(reach(owner).is_err() && leaves());
+    unanswered(reach(owner))?;
+    ensure!(leaves());
     other.lxc(&["network", "set", BRIDGE, "ipv4.routing=true"])?;
     ensure!(reach(owner)? == "hello\n" && leaves());
 
     other.lxc(&["network", "acl", "create", "web"])?;
     other.lxc(&["network", "set", BRIDGE, "security.acls=web"])?;
-    ensure!(reach(owner).is_err() && !leaves());
+    unanswered(reach(owner))?;
+    ensure!(!leaves());
     // The network's own services are still available.
     in_web(owner, "nslookup web.lxd && udhcpc -n -q -i eth0 -s /etc/lease")?;
     let rule = |words: &[&str]| other.lxc(&[&["network", "acl", "rule"], words].concat());
@@ -103,7 +106,7 @@ fn acls_filter_the_traffic_of_all_members() -> Result<()> {
     ensure!(leaves());
     // Rules that drop packets come first.
     rule(&["add", "web", "ingress", "action=drop", "state=logged"])?;
-    ensure!(reach(owner).is_err());
+    unanswered(reach(owner))?;
     rule(&["remove", "web", "ingress", "action=drop"])?;
     ensure!(reach(owner).is_ok());
 
@@ -165,7 +168,7 @@ fn load_balancers_use_the_healthy_instances_of_all_members() -> Result<()> {
     start_second()?;
     responds(owner, "second\n")?;
     balancer(&["delete"], &[])?;
-    ensure!(get(outside, owner, 8080).is_err());
+    unanswered(get(outside, owner, 8080))?;
     rack.finish()
 }
 

@@ -10,7 +10,7 @@ use tests::{
     wait::wait_until,
 };
 
-use crate::commands::refused;
+use crate::commands::{refused, unanswered};
 use crate::instances::{address, in_web};
 
 #[test]
@@ -38,7 +38,8 @@ fn instances_use_macvlan_networks_and_routed_subnets() -> Result<()> {
 
     let reaches = |address: &str| host.sh(&format!("busybox ping -c 1 -W 2 {address}"));
     in_web(host, "ip address add 10.77.0.5/32 dev lo; ip address add 10.78.0.5/32 dev lo")?;
-    ensure!(reaches("10.77.0.5").is_err() && reaches("10.78.0.5").is_err());
+    unanswered(reaches("10.77.0.5"))?;
+    unanswered(reaches("10.78.0.5"))?;
     host.lxc(&["network", "set", BRIDGE, "ipv4.routes=10.77.0.0/24"])?;
     reaches("10.77.0.5")?;
     host.lxc(&["config", "device", "override", "web", "eth0", "ipv4.routes=10.78.0.0/24"])?;
@@ -132,7 +133,7 @@ fn names_missing_features(host: &Host) -> Result<()> {
                 ensure!(format!("{error:#}").contains(&expected), "{error:#}");
             }
         }
-        ensure!(in_web(host, "ip link show eth1").is_err(), "{keys}");
+        unanswered(in_web(host, "ip link show eth1"))?;
     }
     Ok(())
 }

@@ -164,7 +164,10 @@ fn a_member_removed_while_stopped_reports_the_removal_and_can_join_again() -> Re
     wait_reported(third)?;
     let (screen, _) = run_dialog(third, &[])?;
     ensure!(screen.contains("Error: ") && screen.contains("lxc cluster disable"), "{screen}");
-    ensure!(Api::of(third).post("/1.0/profiles", &json!({"name": "lost"})).is_err());
+    refused(
+        Api::of(third).post("/1.0/profiles", &json!({"name": "lost"})),
+        "was removed from its cluster",
+    )?;
     cluster::check_host(third).context("pools and networks remain until clustering is disabled")?;
     ensure!(third.lxc(&["cluster", "disable"])? == "Clustering disabled\n");
     check_standalone(third)?;

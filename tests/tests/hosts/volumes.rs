@@ -345,9 +345,8 @@ fn relay(near: &Host, lxd: &Host) -> Result<()> {
     own("copy local/data lxd:local/sent --mode relay")?;
     ensure!(own("get lxd:local sent user.a")? == "1\n");
     own("move lxd:local/sent local:local/returned")?;
-    ensure!(
-        own("show lxd:local sent").is_err() && snapshots(near, "local", "returned")? == ["first"]
-    );
+    refused(own("show lxd:local sent"), "not found")?;
+    ensure!(snapshots(near, "local", "returned")? == ["first"]);
     let backups = "/1.0/storage-pools/local/volumes/custom/returned/backups";
     near.lxc(&["query", "--wait", "-X", "POST", "-d", "{}", backups])?;
     refused(own("move local/returned lxd:local/sent"), "Stored backups cannot move")?;

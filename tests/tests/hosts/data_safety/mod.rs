@@ -117,7 +117,7 @@ fn waiting_and_failing_requests_keep_the_snapshots() -> Result<()> {
         "copy web copy --refresh",
         "storage volume copy local/data local/copy --refresh --destination-target node1",
     ] {
-        ensure!(script(host, &format!("lxc {line}")).is_err(), "{line}");
+        refused(script(host, &format!("lxc {line}")), "cannot be reached")?;
     }
     // The client may already fail when it reads the original, so the requests are also sent directly.
     let volume = json!({"type": "copy", "name": "data", "pool": "local", "refresh": true});

@@ -15,6 +15,8 @@ use tests::{
     wait::wait_until,
 };
 
+use crate::commands::unanswered;
+
 #[test]
 fn a_machine_outlives_its_daemon_and_its_host() -> Result<()> {
     let (mut rack, mut cluster) = form("machines", &image::machine()?)?;
@@ -36,7 +38,7 @@ fn a_machine_outlives_its_daemon_and_its_host() -> Result<()> {
     // The lease ends the guest, because its host keeps running.
     rack.isolate(0)?;
     protection::wait(&rack.hosts[1], "v", "a takeover", |found| found.location == holder)?;
-    ensure!(owner.sh("pgrep qemu-system").is_err(), "the former owner runs the machine");
+    unanswered(owner.sh("pgrep qemu-system"))?;
     rack.hosts[0].power_off()?;
 
     let check = || in_guest(&rack.hosts[1], "grep kept /file; ping -c 1 -W 2 web").ok();

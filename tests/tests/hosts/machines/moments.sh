@@ -60,7 +60,7 @@ eventually is_past "$(latest)"
 # Of the 20 MiB, only the written piece has a new time, so restic has not read the others.
 export RESTIC_REPOSITORY=$PWD/backups RESTIC_PASSWORD=secret
 pieces() { restic ls --json --recursive "$1" "/disks/volumes/$POOL/data/00000" | grep -E '"00000(2[5-9])"' | sed 's/"inode.*//'; }
-mapfile -t ids < <(lxc backup list offsite --format json | grep -Eo '"id": ?"[0-9a-f]+' | grep -Eo '[0-9a-f]{64}')
+mapfile -t ids < <(lxc backup list offsite m --format json | grep -Eo '"id": ?"[0-9a-f]+' | grep -Eo '[0-9a-f]{64}')
 [ "$(comm -12 <(pieces "${ids[0]}") <(pieces "${ids[1]}") | wc -l)" = 4 ]
 
 lxc delete --force m

@@ -17,6 +17,8 @@ use tests::{
 
 use super::{copy, fails, finish, init};
 
+use crate::commands::refused;
+
 #[test]
 fn members_that_launch_at_once_pull_once() -> Result<()> {
     let rack = Rack::new("registry-once", Flavour::Ours, 3)?;
@@ -154,7 +156,7 @@ fn pulls_use_the_proxy_of_the_cluster() -> Result<()> {
 
     // The proxy records a request without TLS, and rejects it.
     host.lxc(&["config", "set", "core.proxy_http", &Proxy::url()])?;
-    ensure!(init(host, "web", &registry.source("busybox")).is_err());
+    refused(init(host, "web", &registry.source("busybox")), "The registry is unavailable")?;
     ensure!(
         proxy.take_targets().contains(&format!("{}/v2/busybox/manifests/latest", registry.url()))
     );
