@@ -156,7 +156,7 @@ fn pulls_use_the_proxy_of_the_cluster() -> Result<()> {
 
     // The proxy records a request without TLS, and rejects it.
     host.lxc(&["config", "set", "core.proxy_http", &Proxy::url()])?;
-    refused(init(host, "web", &registry.source("busybox")), "The registry is unavailable")?;
+    refused(init(host, "web", &registry.source("busybox")), "Failed to pull")?;
     ensure!(
         proxy.take_targets().contains(&format!("{}/v2/busybox/manifests/latest", registry.url()))
     );
