@@ -397,7 +397,6 @@ pub(super) const TABLE: &[(&str, &str, &str, &str)] = &[
     ("GET", "/internal/storage-pools/{name}", "----", ""),
     ("PUT", "/internal/storage-pools/{name}", "----", ""),
     ("DELETE", "/internal/storage-pools/{name}", "----", ""),
-    ("GET", "/internal/streams/{id}", "----", ""),
     ("POST", "/internal/streams/{id}", "----", ""),
     ("DELETE", "/internal/streams/{id}", "----", ""),
     ("POST", "/internal/usage", "----", ""),
