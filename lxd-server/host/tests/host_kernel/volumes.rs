@@ -128,8 +128,8 @@ fn a_claim_only_covers_names_without_data() {
 
             let part = Claim::snapshots(&pool, &name, ["new"]).unwrap();
             let other = volumes::copy_snapshot(&pool, Origin::Volume(&name), &part, "other", id(2));
-            let error = other.await.unwrap_err().to_string();
-            assert!(error.contains("permission denied"), "{error}");
+            let error = format!("{:?}", other.await.unwrap_err());
+            assert!(error.contains("PermissionDenied"), "{error}");
             volumes::copy_snapshot(&pool, Origin::Volume(&name), &part, "new", id(2))
                 .await
                 .unwrap();
@@ -140,7 +140,7 @@ fn a_claim_only_covers_names_without_data() {
             // Snapshots stay with their volume if it cannot be renamed.
             fs::create_dir(volume("c2").path(&pool.path())).unwrap();
             let error = volumes::rename_volume(&pool, &name, &volume("c2")).await.unwrap_err();
-            assert!(error.to_string().contains("File exists"), "{error}");
+            assert!(format!("{error:?}").contains("AlreadyExists"), "{error:?}");
             assert!(snapshots.join("foreign").exists());
 
             // Snapshots without a volume occupy its name, too.
