@@ -115,7 +115,7 @@ move_in_rounds() {
     lxc move "$1" --target one --stateless </dev/null
     prints "$before" inside "$1" "$rest"
 
-    bytes=$(journalctl --unit one | sed -n "s/.*round of a move pool=$1 .*bytes=//p" | tail -n 1)
+    bytes=$(journalctl --unit one | sed -n "s/.*round of a move pool=\"$1\" .*bytes=//p" | tail -n 1)
     echo "The last round of $1 had $bytes bytes"
     [ "$bytes" -lt $((4 << 20)) ]
 }
