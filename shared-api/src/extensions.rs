@@ -85,6 +85,9 @@ pub const PLACEMENT_GROUPS: &str = "instance_placement_groups";
 /// The plan at `/1.0/cluster/rebalance`, and the key `scope` of placement groups. LXD has neither.
 pub const REBALANCE_PLAN: &str = "clustering_rebalance_plan";
 
+/// The extension for replicators, of LXD 6.8.
+pub const REPLICATORS: &str = "replicators";
+
 /// The supported extensions in LXD's order. Those for the health and state of load balancers are from Incus.
 pub const ALL: &[&str] = &[
     "container_host_shutdown_timeout",
@@ -388,7 +391,11 @@ pub const ALL: &[&str] = &[
     FORCE_DELETE,
     "instance_boot_mode",
     "auth_bearer",
+    "cluster_links",
+    REPLICATORS,
     "oidc_device_client_id",
+    "project_replica_mode",
+    "cluster_links_used_by",
     "clustering_evacuation_force",
     "access_management_expiry",
     "network_load_balancer_health_check",

@@ -40,6 +40,7 @@ pub mod resources;
 pub mod response;
 pub mod server;
 pub mod simplestreams;
+pub mod sites;
 pub mod size;
 pub mod sql;
 pub mod storage;

@@ -120,6 +120,16 @@ name! {
 }
 
 name! {
+    /// The name of a cluster link, with the rules of a [`PolicyName`].
+    LinkName, check_link
+}
+
+name! {
+    /// The name of a replicator, with the rules of a [`PolicyName`].
+    ReplicatorName, check_replicator
+}
+
+name! {
     /// The name of an ingress, with the rules of a [`PolicyName`].
     IngressName, check_ingress
 }
@@ -153,6 +163,14 @@ fn check_policy(name: &str) -> Result<(), Invalid> {
 
 fn check_placement_group(name: &str) -> Result<(), Invalid> {
     check_plain("placement group", name)
+}
+
+fn check_link(name: &str) -> Result<(), Invalid> {
+    check_plain("cluster link", name)
+}
+
+fn check_replicator(name: &str) -> Result<(), Invalid> {
+    check_plain("replicator", name)
 }
 
 fn check_ingress(name: &str) -> Result<(), Invalid> {

@@ -3,11 +3,13 @@
 mod auth;
 mod escaping;
 mod ingress;
+mod sites;
 mod storage;
 
 pub use auth::*;
 pub use escaping::{escape, unescape};
 pub use ingress::*;
+pub use sites::*;
 pub use storage::*;
 
 pub const ROOT: &str = "/";

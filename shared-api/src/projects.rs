@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::config::{self, Map};
 use crate::null;
 use crate::profiles::ProfilePut;
+use crate::sites::Replication;
 
 /// The project that always exists, and that requests use unless they name another one.
 pub const DEFAULT: &str = "default";
@@ -31,6 +32,10 @@ pub struct Project {
     pub config: Map,
     pub description: String,
     pub name: String,
+    /// `leader` or `standby` if the project is replicated between two sites.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    #[cfg_attr(test, ts(as = "Option<String>", optional))]
+    pub replica_mode: String,
     /// URLs of the objects in the project.
     #[serde(deserialize_with = "null::as_default")]
     pub used_by: Vec<String>,
@@ -83,6 +88,9 @@ pub struct ProjectPost {
 #[serde(default)]
 pub struct ProjectState {
     pub resources: BTreeMap<String, ProjectStateResource>,
+    /// The replication between two sites, if the project has a replica mode. LXD does not have this field.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub replication: Option<Replication>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

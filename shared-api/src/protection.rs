@@ -108,6 +108,12 @@ pub struct Protection {
     pub last_test: Option<Moment>,
     /// Failed and late backups, tests and prunes, and keys that cannot take effect.
     pub backup_problems: Vec<String>,
+    /// Its copy at the standby site, if its project is replicated.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub standby: Option<Moment>,
+    /// The problems of that copy, and of the replication of its project.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub standby_problems: Vec<String>,
     /// The paths of the host that its disks use. Snapshots, replicas and backups do not contain them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub host_paths: Vec<String>,

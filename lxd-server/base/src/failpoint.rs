@@ -8,9 +8,9 @@ use std::sync::OnceLock;
 /// changing and deleting a pool or network, creating,
 /// changing and deleting an instance, moving an instance, refreshing a copy, rebuilding,
 /// creating, restoring and deleting a snapshot,
-/// changing a network forward, creating, changing, renaming, restoring, moving and deleting a custom volume, and
-/// rounds and failovers.
-pub const NAMES: [&str; 79] = [
+/// changing a network forward, creating, changing, renaming, restoring, moving and deleting a custom volume,
+/// rounds, failovers, and the rounds and switchovers of sites.
+pub const NAMES: [&str; 89] = [
     "create: listening",
     "create: certificate written",
     "disable: name removed",
@@ -90,6 +90,16 @@ pub const NAMES: [&str; 79] = [
     "failover: activated",
     "failover: taken over",
     "salvage: delivered",
+    "standby: received",
+    "standby: replaced",
+    "demotion: begun",
+    "demotion: recorded",
+    "demotion: stopped",
+    "demotion: sent",
+    "demotion: committed",
+    "promotion: begun",
+    "promotion: committed",
+    "promotion: starting",
 ];
 
 type Handler = Box<dyn Fn(&str) + Send + Sync>;

@@ -199,6 +199,12 @@ pub const TRANSFER_WINDOW_BYTES: usize = 16 << 20;
 pub const MIGRATION_SILENCE: Duration = Duration::from_secs(60);
 /// Size of the checksums that another cluster sends for a refresh, in bytes. A copy with more receives all data.
 pub const CHECKSUMS_BYTES_MAX: u64 = 128 << 20;
+/// The longest interruption of a cluster link after which a round continues.
+pub const LINK_INTERRUPTION_MAX: Duration = Duration::from_secs(600);
+/// The calls that a member serves for one cluster link at the same time.
+pub const LINK_CALLS_MAX: usize = 256;
+/// The bridges of stacks that a cluster link may create for one project.
+pub const LINK_BRIDGES_MAX: usize = 64;
 /// Time after which an export or import fails if its client neither reads nor sends.
 pub const ARCHIVE_SILENCE: Duration = Duration::from_secs(600);
 /// Rounds in which a running instance is moved, including the one after it has stopped.

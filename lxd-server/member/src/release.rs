@@ -43,6 +43,7 @@ pub const SCHEMA: &[&str] = &[
     include_str!("../../migrations/0032_passwords.sql"),
     include_str!("../../migrations/0033_boundary.sql"),
     include_str!("../../migrations/0034_ingress.sql"),
+    include_str!("../../migrations/0035_sites.sql"),
 ];
 
 /// The version of LXD whose API the daemon provides. Terraform's provider requires 5.0, and from 5.19 on, lxd-ui expects

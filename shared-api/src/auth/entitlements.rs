@@ -33,6 +33,7 @@ const EDIT: &[Action] = &[ViewSecrets, Edit];
 const OBSERVE: &[Action] = &[Observe, ViewEvents, ViewOperations, ReadMetrics];
 const VERBS: [&str; 4] = ["create", "view", "edit", "delete"];
 const UNUSED: &str = "No effect, because this server lacks the feature.";
+const RESERVED: &str = "No effect, because only administrators manage links and replicators.";
 
 static TABLE: LazyLock<Table> = LazyLock::new(|| {
     let mut table = Table(Vec::new());
@@ -239,21 +240,21 @@ impl Table {
         }
     }
 
-    /// Adds the entitlements of features that only LXD has, so that its groups can be applied unchanged.
+    /// Adds the entitlements that only have an effect in LXD, so that its groups can be applied unchanged.
     fn add_unused(&mut self) {
-        for (kind, objects) in [
-            (Project, "storage_buckets"),
-            (Project, "replicators"),
-            (Server, "cluster_links"),
-            (Server, "image_registries"),
+        for (kind, objects, description) in [
+            (Project, "storage_buckets", UNUSED),
+            (Project, "replicators", RESERVED),
+            (Server, "cluster_links", RESERVED),
+            (Server, "image_registries", UNUSED),
         ] {
             for verb in VERBS {
-                self.add(kind, &format!("can_{verb}_{objects}"), UNUSED, &[]);
+                self.add(kind, &format!("can_{verb}_{objects}"), description, &[]);
             }
         }
 
         self.add(Project, "storage_bucket_manager", UNUSED, &[]);
-        self.add(Project, "replicator_manager", UNUSED, &[]);
+        self.add(Project, "replicator_manager", RESERVED, &[]);
         self.add(Instance, "can_connect_nbd", UNUSED, &[]);
         self.add(StorageVolume, "can_connect_nbd", UNUSED, &[]);
     }

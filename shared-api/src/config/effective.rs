@@ -4,8 +4,8 @@ use super::keys::{Key, matches};
 use super::setting::{FileMode, Parsed, Setting};
 use super::{
     Map, device, forward, ingress, instance, is_true, load_balancer, member, network, nic,
-    notification, placement, pool, project, proxy, restrictions, route, server, target, volume,
-    zone,
+    notification, placement, pool, project, proxy, restrictions, route, server, sites, target,
+    volume, zone,
 };
 
 /// A configuration in which keys that are unset or empty have the defaults of their tables.
@@ -75,6 +75,11 @@ impl<'a> Effective<'a> {
 
     pub fn placement(config: &'a Map) -> Self {
         Self { config, tables: &[placement::KEYS] }
+    }
+
+    /// Reads the configuration of a replicator.
+    pub fn replicator(config: &'a Map) -> Self {
+        Self { config, tables: &[sites::REPLICATOR_KEYS] }
     }
 
     /// Reads the configuration of a storage pool with any driver.

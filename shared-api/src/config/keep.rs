@@ -57,16 +57,33 @@ impl Rules {
     /// Returns for each of these times, which can have any order, whether its copy stays. Empty rules keep all copies, and
     /// all rules keep the newest.
     pub fn keeps(&self, times: &[Timestamp], zone: &TimeZone) -> Vec<bool> {
+        self.choose(times, zone, <[usize]>::last)
+    }
+
+    /// Like [`Self::keeps`], but keeps the oldest copy of each period, so that further copies displace none.
+    pub fn keeps_oldest(&self, times: &[Timestamp], zone: &TimeZone) -> Vec<bool> {
+        self.choose(times, zone, <[usize]>::first)
+    }
+
+    /// Returns whether a rule counts single copies instead of periods.
+    pub fn counts_copies(&self) -> bool {
+        self.0.contains_key(&Period::Each)
+    }
+
+    fn choose(
+        &self,
+        times: &[Timestamp],
+        zone: &TimeZone,
+        of_period: fn(&[usize]) -> Option<&usize>,
+    ) -> Vec<bool> {
         let mut kept = vec![self.is_empty(); times.len()];
         let mut order = Vec::from_iter(0..times.len());
         order.sort_by_key(|index| times[*index]);
+
         for (period, count) in &self.0 {
-            let mut newer = None;
-            let is_newest_of_period = |index: &&usize| {
-                let label = period.label(times[**index], zone);
-                label.is_none() || std::mem::replace(&mut newer, label) != label
-            };
-            for index in order.iter().rev().filter(is_newest_of_period).take(*count) {
+            let label = |index: &usize| period.label(times[*index], zone);
+            let periods = order.chunk_by(|a, b| label(a).is_some() && label(a) == label(b));
+            for index in periods.rev().take(*count).filter_map(of_period) {
                 kept[*index] = true;
             }
         }

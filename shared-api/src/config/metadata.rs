@@ -100,6 +100,8 @@ fn place(table: &str) -> Option<(String, Option<&'static str>)> {
         ("device", "usb") => ("device-unix-usb".to_owned(), "device-conf"),
         ("device", kind) => (format!("device-{kind}"), "device-conf"),
         ("ingress" | "route", _) => (table.to_owned(), "config-options"),
+        ("cluster", "link") => ("cluster".to_owned(), "link-conf"),
+        ("replicator", _) => (table.to_owned(), "conf"),
         ("member", _) => ("cluster".to_owned(), "cluster"),
         ("placement", _) => ("placement-group".to_owned(), "placement-group"),
         ("project", _) => ("project".to_owned(), "specific"),

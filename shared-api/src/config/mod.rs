@@ -56,6 +56,7 @@ pub mod separation;
 pub mod server;
 pub mod setting;
 pub mod shared_network;
+pub mod sites;
 pub mod snapshot_names;
 pub mod stack;
 pub mod start_protection;
@@ -220,6 +221,8 @@ mod tests {
             project::KEYS,
             restrictions::KEYS,
             route::KEYS,
+            sites::LINK_KEYS,
+            sites::REPLICATOR_KEYS,
             server::KEYS,
             zone::KEYS,
         ];

@@ -5,8 +5,8 @@ use super::duration::{DAYS, HOURS};
 use super::keys::{Key, Problem, Type, key, row, unsupported, validate as check_keys};
 use super::project_networks::LIMIT;
 use super::server::architecture;
-use super::setting::project::LIMITS_ROUTES;
-use super::{Effective, Invalid, Map, protect, restrictions};
+use super::setting::project::{LIMITS_ROUTES, REPLICA_KEEP};
+use super::{Effective, Invalid, Map, protect, restrictions, sites};
 use crate::exports::Compression;
 use crate::projects::DEFAULT;
 
@@ -110,11 +110,17 @@ pub const KEYS: &[Key] = &[
     row(LIMITS_ROUTES, Type::Text(uint32), "Maximum number of routes, for restricted clients"),
     key("limits.virtual-machines", Type::Text(uint32), "", "Maximum number of VMs"),
     key(protect::POLICY, Type::Text(any), "", "Protection policy of its instances and volumes"),
+    key(
+        sites::REPLICA_CLUSTER,
+        Type::Text(any),
+        "",
+        "Cluster link that may send to it as a standby",
+    ),
+    row(REPLICA_KEEP, Type::Text(sites::check_keep), "Points that it keeps as a standby"),
     key("user.*", Type::Text(any), "", "Free text"),
 ];
 
-const UNSUPPORTED: &[Key] =
-    &[unsupported("limits.networks.uplink_ips.*"), unsupported("replica.cluster")];
+const UNSUPPORTED: &[Key] = &[unsupported("limits.networks.uplink_ips.*")];
 
 /// Returns whether a feature is on.
 pub fn has(config: &Map, feature: &str) -> bool {
@@ -177,11 +183,10 @@ mod tests {
         assert_eq!(check("p", "user.x", "1"), Ok(()));
         let unknown = "Invalid project configuration key \"bogus\"";
         assert_eq!(check("p", "bogus", ""), Err(unknown.to_owned()));
-        for key in ["limits.networks.uplink_ips.ipv4.a", "replica.cluster"] {
-            let text = "value: Not supported by this server";
-            let text = format!("Invalid project configuration key \"{key}\" {text}");
-            assert_eq!(check("p", key, "true"), Err(text));
-            assert_eq!(check("p", key, ""), Ok(()));
-        }
+        let key = "limits.networks.uplink_ips.ipv4.a";
+        let text = "value: Not supported by this server";
+        let text = format!("Invalid project configuration key \"{key}\" {text}");
+        assert_eq!(check("p", key, "true"), Err(text));
+        assert_eq!(check("p", key, ""), Ok(()));
     }
 }

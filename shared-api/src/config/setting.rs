@@ -224,6 +224,7 @@ settings! {
     }
 
     project {
+        REPLICA_KEEP: Rules = ("replica.keep", "hourly=24,daily=14");
         LIMITS_ROUTES: u32 = ("limits.routes", "100");
     }
 
@@ -259,6 +260,10 @@ settings! {
         IMAGES_AUTO_UPDATE_CACHED: bool = ("images.auto_update_cached", "true");
         IMAGES_AUTO_UPDATE_INTERVAL: i64 = ("images.auto_update_interval", "6");
         IMAGES_REMOTE_CACHE_EXPIRY: i64 = ("images.remote_cache_expiry", "10");
+    }
+
+    replicator {
+        BANDWIDTH: Size = ("bandwidth", "0");
     }
 
     target {

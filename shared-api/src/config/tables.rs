@@ -3,8 +3,8 @@
 use super::device::get;
 use super::{
     Key, Map, Usage, acl, effect, forward, ingress, instance, load_balancer, member, network,
-    notification, peer, placement, pool, project, restrictions, route, server, target, volume,
-    zone,
+    notification, peer, placement, pool, project, restrictions, route, server, sites, target,
+    volume, zone,
 };
 
 /// The keys that a kind of object accepts.
@@ -20,6 +20,7 @@ pub fn tables() -> Vec<Table> {
     let plain = [
         ("acl", acl::KEYS),
         ("backup target", target::KEYS),
+        ("cluster link", sites::LINK_KEYS),
         ("forward", forward::KEYS),
         ("ingress", ingress::KEYS),
         ("load balancer", load_balancer::KEYS),
@@ -28,6 +29,7 @@ pub fn tables() -> Vec<Table> {
         ("placement group", placement::KEYS),
         ("pool", pool::COMMON),
         ("project", project::KEYS),
+        ("replicator", sites::REPLICATOR_KEYS),
         ("restrictions", restrictions::KEYS),
         ("route", route::KEYS),
         ("server", server::KEYS),

@@ -69,7 +69,7 @@ pub struct Survival {
     pub mistake: Answer,
     /// Whether it would run on another member, and be reachable at its forwards and routes.
     pub loss_of_host: Answer,
-    /// Whether it has a backup outside of the cluster.
+    /// Whether it has a backup or a standby outside of the cluster.
     pub loss_of_cluster: Answer,
 }
 
@@ -118,6 +118,7 @@ impl Assessment {
         // The prospect of an instance that is down replaces the reasons why it is not ready.
         let mut findings = prospect.map_or_else(|| of_failover(object, known), |only| vec![only]);
         findings.extend(of_backups(object, known));
+        findings.extend(of_standby(object));
         findings.extend(of_forwards(object));
         for finding in &mut findings {
             finding.entity_url = object.url();
@@ -274,6 +275,12 @@ fn of_backups(object: &Protection, known: &Circumstances) -> Vec<Finding> {
     object.backup_problems.iter().map(finding).collect()
 }
 
+fn of_standby(object: &Protection) -> Vec<Finding> {
+    let check = || Remedy::check_replication(&object.project);
+    let finding = |text| Finding::new(Code::ReplicationFailing, text).with([check()]);
+    object.standby_problems.iter().map(finding).collect()
+}
+
 fn of_forwards(object: &Protection) -> Vec<Finding> {
     let advice = "Use a floating address on a bridge that spans the members";
     let finding = |text| Finding::new(Code::ForwardFragile, text).with([Remedy::advice(advice)]);
@@ -294,7 +301,7 @@ fn level(object: &Protection, failover: Option<FailoverState>, findings: &[Findi
         return Level::Unprotected;
     }
 
-    let has_copy = object.last_backup.or(object.last_snapshot).is_some()
+    let has_copy = object.last_backup.or(object.last_snapshot).or(object.standby).is_some()
         || object.readiness == Some(Readiness::Ready)
         || object.replicas.iter().any(|replica| replica.taken_at.is_some());
     if has_copy { Level::Protected } else { Level::NoCopy }
@@ -317,6 +324,7 @@ fn survival(object: &Protection, known: &Circumstances, state: FailoverState) ->
 
     let backup = object.last_backup.filter(|_| !known.has_volume_without_backup);
     let loss_of_cluster = match backup {
+        _ if object.standby.is_some() && object.standby_problems.is_empty() => Answer::Yes,
         None => Answer::No,
         Some(_) if known.has_backup_on_server && object.backup_problems.is_empty() => Answer::Yes,
         Some(_) => Answer::NotChecked,

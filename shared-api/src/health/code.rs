@@ -106,6 +106,7 @@ codes! {
     FailoverPending: High, "Failover in progress";
     FailoverWaiting: High, "Failover waits for the operator";
     FailoverSuspended: Low, "Failover suspended";
+    ReplicationFailing: High, "Problem with a standby site";
     BackupMissing: Moderate, "No backups";
     BackupFailing: Moderate, "Backup or snapshot problem";
     BackupTargetFailing: Moderate, "Backup target problem";
@@ -132,6 +133,7 @@ impl Code {
         Self::PlacementViolated,
         Self::PlacementGroupMissing,
         Self::FailoverSuspended,
+        Self::ReplicationFailing,
         Self::BackupTargetFailing,
         Self::NotificationFailing,
         Self::KeyWithoutEffect,

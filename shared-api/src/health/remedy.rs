@@ -113,6 +113,11 @@ impl Remedy {
         Self::command("Check its policy and backups", command)
     }
 
+    pub fn check_replication(project: &str) -> Self {
+        let command = format!("lxc project replica-status {}", shell_word(project));
+        Self::command("Find the cause, on both sites", command)
+    }
+
     pub fn check_target(name: &str) -> Self {
         Self::command("Check the target", format!("lxc backup target check {}", shell_word(name)))
     }

@@ -142,6 +142,7 @@ impl Warning {
                 let remedy = Remedy::command("When the work is done", "lxc protect resume");
                 remedy.sends(Method::Post, paths::PROTECTION_RESUME, json!({}))
             }
+            Code::ReplicationFailing => Remedy::check_replication(name),
             Code::BackupFailing => Remedy::check_backups(project),
             Code::BackupTargetFailing => Remedy::check_target(name),
 

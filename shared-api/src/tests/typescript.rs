@@ -75,6 +75,7 @@ fn visit_responses(types: &mut Declarations) {
     types.visit::<crate::projects::Project>();
     types.visit::<crate::protection::Policy>();
     types.visit::<crate::protection::Protection>();
+    types.visit::<crate::sites::Replication>();
     types.visit::<crate::protection::ProtectionLoss>();
     types.visit::<crate::protection::PlannedFailover>();
     types.visit::<crate::protection::Suspension>();

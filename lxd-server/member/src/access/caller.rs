@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use shared_api::events::Requestor;
 
-use super::{Principal, Proof};
+use super::{Principal, Proof, Rights};
 
 /// The sender of a request, as far as it has proven its identity.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -86,6 +86,14 @@ impl Caller {
             address,
             forwarded: false,
         })
+    }
+
+    /// Returns the other end of a cluster link while it sends to a project. Its data is checked like that of an operator.
+    pub fn of_link(link: &str, project: &str) -> Self {
+        let name = format!("link:{link}");
+        let rights = Rights::of_operator(&[project.to_owned()]);
+        let principal = Principal::of_certificate(&name, &name, rights);
+        Self::client(Proof::Certificate(name), principal, SocketAddr::from(([0, 0, 0, 0], 0)))
     }
 
     /// Returns a client of which only the address is known.

@@ -251,33 +251,8 @@ impl Operations {
         metadata: Option<Metadata>,
         sockets: Expected,
     ) -> Result<Entry> {
-        let now = clock::now();
-        let permit = PERMIT.try_with(Permit::clone).ok();
-        let resources = task.resources.into_iter().map(|(kind, urls)| (kind, Some(urls))).collect();
-        let operation = Operation {
-            id: id::new(self.0.events.node()),
-            class,
-            description: task.description,
-            created_at: now,
-            updated_at: now,
-            status: StatusCode::Pending.text().to_owned(),
-            status_code: StatusCode::Pending,
-            resources: Some(resources).filter(|resources: &BTreeMap<_, _>| !resources.is_empty()),
-            metadata,
-            may_cancel: task.may_cancel,
-            err: String::new(),
-            location: self.0.events.location(),
-            requestor: permit.as_ref().map(|permit| permit.who.requestor()),
-        };
-        let entry = Entry {
-            state: watch::Sender::new(operation.clone()),
-            project: task.project,
-            cancel: CancellationToken::new(),
-            sockets,
-            listed: true,
-            permit: permit.map(Arc::new),
-            revocation: Arc::default(),
-        };
+        let entry = Entry::new(&self.0.events, task, class, metadata, sockets);
+        let operation = entry.state.borrow().clone();
         {
             let mut entries = self.entries();
             let free = limits::OPERATIONS_MAX.saturating_sub(entries.len());
@@ -302,6 +277,43 @@ impl Operations {
 }
 
 impl Entry {
+    /// Describes a pending operation of the present request.
+    fn new(
+        events: &Events,
+        task: NewOperation,
+        class: Class,
+        metadata: Option<Metadata>,
+        sockets: Expected,
+    ) -> Self {
+        let now = clock::now();
+        let permit = PERMIT.try_with(Permit::clone).ok();
+        let resources = task.resources.into_iter().map(|(kind, urls)| (kind, Some(urls))).collect();
+        let operation = Operation {
+            id: id::new(events.node()),
+            class,
+            description: task.description,
+            created_at: now,
+            updated_at: now,
+            status: StatusCode::Pending.text().to_owned(),
+            status_code: StatusCode::Pending,
+            resources: Some(resources).filter(|resources: &BTreeMap<_, _>| !resources.is_empty()),
+            metadata,
+            may_cancel: task.may_cancel,
+            err: String::new(),
+            location: events.location(),
+            requestor: permit.as_ref().map(|permit| permit.who.requestor()),
+        };
+        Self {
+            state: watch::Sender::new(operation),
+            project: task.project,
+            cancel: CancellationToken::new(),
+            sockets,
+            listed: true,
+            permit: permit.map(Arc::new),
+            revocation: Arc::default(),
+        }
+    }
+
     /// Returns whether the entry is of a restricted client that has as many operations as there are free places.
     fn has_used_share(&self, entries: &HashMap<Uuid, Self>, free: usize) -> bool {
         let Some(client) = self.permit.as_ref().and_then(|permit| permit.who.restricted_id())

@@ -5,11 +5,13 @@ use std::panic::AssertUnwindSafe;
 use futures::FutureExt;
 use serde_json::Value;
 use shared_api::backups::WARNINGS;
-use shared_api::operations::StatusCode;
+use shared_api::operations::{Class, StatusCode};
 use shared_api::paths;
 use shared_api::projects::DEFAULT;
+use tokio_util::sync::CancellationToken;
 
-use super::{Entry, Metadata};
+use super::sockets::Expected;
+use super::{Entry, Metadata, NewOperation};
 use crate::access::{Caller, Object};
 use crate::error::{Error, Result};
 use crate::events::Events;
@@ -26,6 +28,14 @@ pub struct Progress {
 impl Progress {
     pub(super) fn new(events: Events, entry: Entry) -> Self {
         Self { events, entry }
+    }
+
+    /// Returns a handle for background work that has no operation, and that a token cancels.
+    pub fn detached(cancel: CancellationToken) -> Self {
+        let events = Events::default();
+        let entry =
+            Entry::new(&events, NewOperation::default(), Class::Task, None, Expected::default());
+        Self::new(events, Entry { cancel, permit: None, ..entry })
     }
 
     /// Publishes the progress of the work. Its warnings stay.

@@ -2,6 +2,7 @@
 
 use super::streams::CHUNK_BYTES;
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
+use lz4_flex::block::uncompressed_size;
 use lz4_flex::compress_prepend_size;
 use parking_lot::Mutex;
 use std::io;
@@ -50,7 +51,12 @@ pub fn compress(data: Data) -> Data {
 /// Reverses [`compress`].
 pub fn decompress(data: Data) -> Data {
     let chunks = FramedRead::new(data, LengthDelimitedCodec::new()).map(|frame| {
-        lz4_flex::decompress_size_prepended(&frame?).map(Bytes::from).map_err(io::Error::other)
+        let frame = frame?;
+        // Another site is not trusted with the size of the buffer.
+        let (size, block) = uncompressed_size(&frame).map_err(io::Error::other)?;
+        lz4_flex::decompress(block, size.min(CHUNK_BYTES))
+            .map(Bytes::from)
+            .map_err(io::Error::other)
     });
     Box::new(StreamReader::new(chunks))
 }

@@ -1,4 +1,4 @@
-//! WebSockets to operations of other clusters.
+//! WebSockets to the operations and links of other clusters.
 
 use super::ConnectError;
 use super::reconnect::PAUSE;
@@ -57,6 +57,12 @@ impl Dialer {
         Ok(Self { address: format!("{host}:{port}"), path, fingerprint })
     }
 
+    /// Returns the address of the socket for cluster links at a server with this certificate.
+    pub fn of_link(address: &str, fingerprint: &str, secret: &str) -> Self {
+        let path = paths::with_query(paths::INTERNAL_LINK, &[("secret", secret)]);
+        Self { address: address.to_owned(), path, fingerprint: fingerprint.to_owned() }
+    }
+
     /// Opens the WebSocket.
     pub async fn connect(&self) -> Result<Socket> {
         self.attempt().await?.map_err(|cause| self.unreachable(cause))
@@ -78,7 +84,7 @@ impl Dialer {
     }
 
     /// Tries to open the WebSocket. This member presents no certificate, because a client has chosen the server.
-    async fn attempt(&self) -> Result<Result<Socket, ConnectError>> {
+    pub async fn attempt(&self) -> Result<Result<Socket, ConnectError>> {
         let client = reqwest::Client::builder()
             .tls_backend_preconfigured(tls::pinned_anonymous_client(&self.fingerprint)?)
             .connect_timeout(limits::JOIN_CONNECT_TIMEOUT)
@@ -104,7 +110,7 @@ impl Dialer {
             let address = &self.address;
             let status = response.status();
             return Err(Error::invalid(format_args!(
-                "The server at {address} has rejected the connection to its operation: {status}"
+                "The server at {address} has rejected the connection: {status}"
             )));
         }
         Ok(match response.upgrade().await {

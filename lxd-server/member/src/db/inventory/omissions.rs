@@ -60,6 +60,11 @@ const OMISSIONS: &[Omission] = &[
         text: "Tokens, sessions, passwords and pending identities, because they may have been used or revoked",
     },
     Omission {
+        uses: &[Comparison, Rebuild],
+        tables: "cluster_links project_sites replicators site_records",
+        text: "Cluster links, replicators and replica modes, because they depend on the other site",
+    },
+    Omission {
         uses: &[Restore],
         tables: "deletions key_rotation key_rotation_members",
         text: "Deletions and key rotations in progress, because they have ended since",

@@ -24,6 +24,7 @@ pub const IGNORED_EXTENSIONS: &[&str] = &[
     extensions::COPY_BETWEEN_CLUSTERS,
     extensions::EXPORT_VOLUMES,
     extensions::INGRESS,
+    extensions::REPLICATORS,
     extensions::RESTORE_DRY_RUN,
 ];
 
@@ -49,6 +50,7 @@ const UNKNOWN_KEYS: &[&str] = &[
     "oci.stdin_open",
     "oci.tty",
     "publish",
+    "replica.",
     "restricted.ingress.",
     "security.blocked_instances",
     "security.internal",

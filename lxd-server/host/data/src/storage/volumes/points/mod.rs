@@ -12,6 +12,7 @@ mod linked;
 mod native;
 mod receive;
 mod series;
+mod sites;
 mod source;
 mod staging;
 mod tail;
@@ -23,6 +24,7 @@ mod zfs;
 pub use capture::Capture;
 pub use linked::{keeping_cache, links_files};
 pub use series::{DESCRIBED, Description, Series};
+pub use sites::Present;
 pub use source::Source;
 pub use staging::Staging;
 pub use tail::{Replay, SEGMENT_BYTES, Tails};
@@ -185,7 +187,7 @@ impl Store {
     }
 
     /// Deletes the store, if it exists.
-    pub(super) async fn delete(&self) -> Result<(), Error> {
+    pub async fn delete(&self) -> Result<(), Error> {
         let Some(names) = list(self.folder.clone()).await? else { return Ok(()) };
         for name in names {
             self.remove(&self.folder.entry(&name)).await?;

@@ -46,6 +46,14 @@ struct Received {
     stored: SectionHeader,
 }
 
+impl Received {
+    /// Returns the present files of a volume, which the sender knows as `base` and the store as `point`.
+    fn of_base(base: PointId, point: PointId) -> Self {
+        let sent = SectionHeader::first(base, None, Format::Files);
+        Self { sent, stored: SectionHeader { point, ..sent } }
+    }
+}
+
 impl<'a> Staging<'a> {
     /// Prepares for points that get these names, in which `None` is the volume. The caller ends with [`Self::delete`].
     pub fn new(pool: &Pool, claim: &'a Claim, names: &[Option<String>]) -> Result<Self, Error> {
@@ -85,7 +93,6 @@ impl<'a> Staging<'a> {
     pub async fn describe(&mut self) -> Result<Description, Error> {
         let point = PointId::random();
         let path = self.store.tree(point);
-        self.store.create_folder()?;
         let horizon = Box::pin(self.copy_present_files(&path)).await?;
 
         let pool = &self.store.pool;
@@ -108,14 +115,24 @@ impl<'a> Staging<'a> {
                 );
             }
             Ok(found) => {
-                let sent = SectionHeader::first(DESCRIBED, None, Format::Files);
-                self.latest = Some(Received { sent, stored: SectionHeader { point, ..sent } });
+                self.latest = Some(Received::of_base(DESCRIBED, point));
                 return Ok(found);
             }
             Err(_) if programs::cancellation().is_cancelled() => return Err(Error::Interrupted),
             Err(error) => tracing::info!(%error, "The refresh sends all files"),
         }
         self.store.discard(point).await.map(|()| Description::default())
+    }
+
+    /// Like [`Self::describe`], for a volume that is known to have the files of a point of the sender.
+    pub async fn continue_from(&mut self, base: PointId) -> Result<(), Error> {
+        let point = PointId::random();
+        let path = self.store.tree(point);
+        Box::pin(self.copy_present_files(&path)).await?;
+        nested::unlock(&self.driver, &path).await?;
+
+        self.latest = Some(Received::of_base(base, point));
+        Ok(())
     }
 
     /// Receives the next section.
@@ -249,6 +266,8 @@ impl<'a> Staging<'a> {
 
     /// Creates a volume at `path` with the present files, and returns the time up to which they were written back.
     async fn copy_present_files(&mut self, path: &Path) -> Result<Horizon, Error> {
+        self.store.create_folder()?;
+
         let pool = &self.store.pool;
         let volume = self.claim.volume_name();
         if links_files(pool, self.claim) {
