@@ -20,6 +20,7 @@ use lxd_workloads::instances::{
     RenameInstance, RestoreGroup, RestoreSnapshot, StartMoved, UsedReplica,
 };
 use lxd_workloads::replicas::stranded::AdoptedCopy;
+use lxd_workloads::sites::ReplaceCopies;
 use lxd_workloads::volumes::{
     EndMove, GrowVolume, ReleaseVolume, RenameVolume, ResizeVolume, VolumeData,
 };
@@ -65,6 +66,7 @@ pub const ACTIONS: &[Action] = &[
     finish::<RenameInstance>(),
     finish::<RenameSnapshot>(),
     finish::<RenameVolume>(),
+    finish::<ReplaceCopies>(),
     finish::<ReplaceInstance>(),
     finish::<Replacement>(),
     finish::<RestoreGroup>(),

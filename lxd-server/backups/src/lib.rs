@@ -39,7 +39,7 @@ pub use duties::interrupt_schedules;
 pub use files::{Downloaded, download, list_files};
 pub use plan::{Identities, plan, restore_certificates};
 pub use prune::{delete, prune};
-pub use restore::{DiscardRestored, destination, restore, test};
+pub use restore::{DiscardRestored, destination, drill, drill_own, restore, test};
 pub use runs::alive;
 pub use schedule::Schedules;
 

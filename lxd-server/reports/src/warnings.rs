@@ -223,6 +223,7 @@ async fn conditions(ctx: &Context) -> Vec<Condition> {
         all.extend(fixed_addresses::conditions(ctx).await);
         all.extend(ignored_keys::conditions(ctx).await);
         all.extend(placement::conditions(ctx).await);
+        all.extend(lxd_workloads::sites::status::conditions(ctx).await.unwrap_or_default());
     }
 
     all.retain(|condition| !selftests.contains(&condition.project));

@@ -25,6 +25,7 @@ mod policies;
 mod profiles;
 mod projects;
 mod protection;
+mod replicators;
 mod resources;
 mod router;
 mod server;

@@ -4,12 +4,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use axum::extract::State;
-use axum::extract::ws::{Message, WebSocket, WebSocketUpgrade};
+use axum::extract::ws::WebSocketUpgrade;
 use axum::response::{IntoResponse, Response};
 use futures::FutureExt;
-use futures::future::ready;
-use futures::future::{BoxFuture, Shared};
-use futures::{SinkExt, StreamExt, stream};
 use shared_api::operations::Operation;
 use shared_api::paths;
 use uuid::Uuid;
@@ -20,11 +17,10 @@ use crate::http::respond::{Empty, Sync};
 use crate::http::revocation;
 use crate::http::routing::{Router, Scope, get};
 use crate::http::slots::Slot;
-use crate::http::websocket::{self, KeptAlive};
-use lxd_member::access::{Action, Caller, not_authorized};
+use crate::http::websocket;
+use lxd_member::access::{Action, Caller};
 use lxd_member::context::Context;
 use lxd_member::error::{Error, Result};
-use lxd_member::operations::sockets::{Frame, Socket};
 use lxd_reports::operations::{self, ONLY_PROJECT};
 
 /// Returns the routes of this module.
@@ -110,32 +106,8 @@ async fn connect(
 
     Ok(websocket::for_operation(upgrade).on_upgrade(async move |socket| {
         // Fails if the operation no longer waits for the socket.
-        let _ = sender.send(frames(socket, revoked.shared()));
+        let _ = sender.send(websocket::frames(socket, revoked.shared()));
     }))
-}
-
-/// Converts a WebSocket into plain frames, which end with `revoked`. axum answers pings.
-fn frames(socket: WebSocket, revoked: Shared<BoxFuture<'static, ()>>) -> Socket {
-    let (outgoing, incoming) = KeptAlive::new(socket).split();
-    let is_open =
-        |message: &Result<Message, _>| ready(!matches!(message, Ok(Message::Close(_)) | Err(_)));
-    let incoming = incoming.take_while(is_open).take_until(revoked.clone());
-    let incoming = incoming.filter_map(async |message| match message {
-        Ok(Message::Binary(bytes)) => Some(Frame::Data(bytes.into())),
-        Ok(Message::Text(text)) => Some(Frame::Text(text.to_string())),
-        _ => None,
-    });
-
-    // A sink can be used again after an error. `sink_err_into` would then panic, and so would a `with` whose function fails.
-    let outgoing = outgoing.with(|message: Message| ready(Ok::<_, Error>(message)));
-    let outgoing = outgoing.with_flat_map(move |frame: Frame| {
-        stream::iter([match frame {
-            _ if revoked.clone().now_or_never().is_some() => Err(not_authorized()),
-            Frame::Data(bytes) => Ok(Message::Binary(bytes.into())),
-            Frame::Text(text) => Ok(Message::text(text)),
-        }])
-    });
-    Socket { incoming: incoming.boxed(), outgoing: Box::pin(outgoing) }
 }
 
 fn parse(id: &str) -> Result<Uuid> {

@@ -13,7 +13,7 @@ use lxd_member::access::{Action, Caller, Entity};
 use lxd_member::context::Context;
 use lxd_member::error::Result;
 use lxd_resources::everywhere::Patch;
-use lxd_workloads::projects;
+use lxd_workloads::{projects, sites};
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {
@@ -55,8 +55,16 @@ async fn show(
     Ok(Tagged(project, tag))
 }
 
-async fn state(State(ctx): State<Context>, Path(name): Path<String>) -> Result<Sync<ProjectState>> {
-    projects::state(&ctx.db, &name).await.map(Sync)
+async fn state(
+    caller: Caller,
+    State(ctx): State<Context>,
+    Path(name): Path<String>,
+) -> Result<Sync<ProjectState>> {
+    let mut state = projects::state(&ctx.db, &name).await?;
+    if caller.sees(&name) {
+        state.replication = sites::status::get(&ctx, &name).await?;
+    }
+    Ok(Sync(state))
 }
 
 async fn update(

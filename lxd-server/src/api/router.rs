@@ -15,7 +15,7 @@ use super::{
     auth, backups, certificates, cluster, domain_certificate, events, images, ingress_certificates,
     ingresses, instances, internal, metadata, metrics, network_acls, network_children, networks,
     notifications, operations, placement_groups, policies, profiles, projects, protection,
-    resources, server, storage_pools, storage_volumes, usage, warnings, zones,
+    replicators, resources, server, storage_pools, storage_volumes, usage, warnings, zones,
 };
 use crate::http::audit;
 use crate::http::authentication::{self, Authenticator};
@@ -105,6 +105,7 @@ fn declarations() -> routing::Router {
         .merge(projects::routes())
         .merge(backups::routes())
         .merge(protection::routes())
+        .merge(replicators::routes())
         .merge(resources::routes())
         .merge(server::routes())
         .merge(storage_pools::routes())

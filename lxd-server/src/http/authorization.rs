@@ -19,6 +19,7 @@ use lxd_member::error::{Error, Kind, Result};
 use lxd_member::operations;
 use lxd_resources::model::policy::Policy;
 use lxd_resources::model::{project_limits, projects};
+use lxd_workloads::sites;
 
 /// Checks that the caller may take the action of the route, and adds the [`Permit`] to the request.
 pub(super) async fn admit(
@@ -77,6 +78,10 @@ pub(crate) async fn require(
         project_limits::check_database(&ctx.db, &permit.object.project).await?;
     }
 
+    if writes_data(&permit, request.method()) {
+        sites::require_writable(&ctx, &permit.object.project).await?;
+    }
+
     let request = request.map(|body| revocation::limit(&ctx, &permit, body));
     let response = operations::under(permit.clone(), next.run(request)).await;
     Ok(response.map(|body| revocation::limit_stream(&ctx, &permit, body)))
@@ -108,6 +113,16 @@ fn may_fill_database(Permit { who, action, object }: &Permit) -> bool {
     matches!(action, Action::Create | Action::Edit | Action::ManageSnapshots)
         && object.kind.is_in_project()
         && who.restricted_id().is_some()
+}
+
+/// Returns whether a request adds instances, volumes or files, which a standby only accepts from its leader.
+fn writes_data(Permit { action, object, .. }: &Permit, method: &Method) -> bool {
+    let writes = match action {
+        Action::Create | Action::ConnectSftp => true,
+        Action::AccessFiles => !method.is_safe(),
+        _ => false,
+    };
+    writes && matches!(object.kind, EntityType::Instance | EntityType::StorageVolume)
 }
 
 /// Returns the project of a request, or the server if it has none.

@@ -8,13 +8,17 @@ use std::task::{Context, Poll};
 use axum::Error;
 use axum::body::Bytes;
 use axum::extract::ws::{Message, WebSocket, WebSocketUpgrade};
-use futures::{FutureExt, Sink, SinkExt, Stream, StreamExt};
+use futures::future::{self, BoxFuture, ready};
+use futures::{FutureExt, Sink, SinkExt, Stream, StreamExt, stream};
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::time::{sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
 use base::limits;
+use lxd_member::access::not_authorized;
+use lxd_member::error;
+use lxd_member::operations::sockets::{Frame, Socket};
 
 /// Limits the messages of a client that only listens for events.
 pub(crate) fn for_listener(upgrade: WebSocketUpgrade) -> WebSocketUpgrade {
@@ -25,6 +29,30 @@ pub(crate) fn for_listener(upgrade: WebSocketUpgrade) -> WebSocketUpgrade {
 /// Limits the messages that a client sends to an operation.
 pub(crate) fn for_operation(upgrade: WebSocketUpgrade) -> WebSocketUpgrade {
     upgrade.max_message_size(limits::OPERATION_MESSAGE_BYTES_MAX)
+}
+
+/// Converts a WebSocket into plain frames, which end with `revoked`. axum answers pings.
+pub(crate) fn frames(socket: WebSocket, revoked: future::Shared<BoxFuture<'static, ()>>) -> Socket {
+    let (outgoing, incoming) = KeptAlive::new(socket).split();
+    let is_open =
+        |message: &Result<Message, _>| ready(!matches!(message, Ok(Message::Close(_)) | Err(_)));
+    let incoming = incoming.take_while(is_open).take_until(revoked.clone());
+    let incoming = incoming.filter_map(async |message| match message {
+        Ok(Message::Binary(bytes)) => Some(Frame::Data(bytes.into())),
+        Ok(Message::Text(text)) => Some(Frame::Text(text.to_string())),
+        _ => None,
+    });
+
+    // A sink can be used again after an error. `sink_err_into` would then panic, and so would a `with` whose function fails.
+    let outgoing = outgoing.with(|message: Message| ready(Ok::<_, error::Error>(message)));
+    let outgoing = outgoing.with_flat_map(move |frame: Frame| {
+        stream::iter([match frame {
+            _ if revoked.clone().now_or_never().is_some() => Err(not_authorized()),
+            Frame::Data(bytes) => Ok(Message::Binary(bytes.into())),
+            Frame::Text(text) => Ok(Message::text(text)),
+        }])
+    });
+    Socket { incoming: incoming.boxed(), outgoing: Box::pin(outgoing) }
 }
 
 /// A WebSocket that pings its client, and is closed in the background when it is dropped.

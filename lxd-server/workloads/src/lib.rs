@@ -6,4 +6,5 @@ pub mod placement_groups;
 pub mod profiles;
 pub mod projects;
 pub mod replicas;
+pub mod sites;
 pub mod volumes;

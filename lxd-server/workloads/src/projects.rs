@@ -10,7 +10,7 @@ use lxd_member::access::{Action, Caller, Entity};
 use lxd_member::context::Context;
 use lxd_member::db::tables::scope::{Scope, name_of};
 use lxd_member::db::tables::{
-    images, instances, network_acls, placement_groups, profiles, projects, routes, volumes,
+    images, instances, network_acls, placement_groups, profiles, projects, routes, sites, volumes,
 };
 use lxd_member::db::{Database, Tx, new_id};
 use lxd_member::error::{Error, Result};
@@ -77,7 +77,10 @@ pub async fn state(db: &Database, name: &str) -> Result<ProjectState> {
         let limit = limit.map_or(UNLIMITED, number);
         (name, ProjectStateResource { limit, usage: number(usage) })
     };
-    Ok(ProjectState { resources: read.await?.into_iter().map(resource).collect() })
+    Ok(ProjectState {
+        resources: read.await?.into_iter().map(resource).collect(),
+        replication: None,
+    })
 }
 
 /// Removes the storage pools that a project cannot use from a list, if the caller may see its limits.
@@ -377,7 +380,9 @@ fn show(tx: &mut Tx<'_>, project: projects::Project) -> Result<Project> {
     used_by.extend(network_urls(tx, &project.name)?);
     let routes = routes::of_project(tx, &project.name)?;
     used_by.extend(routes.iter().map(|stored| names::route_url(&stored.route)));
+    let site = sites::get(tx, &project.name)?;
     Ok(Project {
+        replica_mode: site.map(|site| site.phase.mode().to_owned()).unwrap_or_default(),
         config: project.config,
         description: project.description,
         name: project.name,

@@ -64,6 +64,7 @@ const HOUSES: &[House] = &[
         sources: "lxd-server/workloads/src/",
         floors: &[
             "projects",
+            "sites",
             "profiles",
             "placement_groups",
             "instances",

@@ -1,5 +1,6 @@
 //! Restoring instances and volumes.
 
+mod drill;
 mod group;
 mod instance;
 mod placement;
@@ -7,6 +8,7 @@ mod probe;
 mod surroundings;
 mod trial;
 
+pub use drill::{drill, drill_own};
 pub use surroundings::DiscardRestored;
 pub(super) use trial::run_test;
 pub use trial::test;

@@ -33,11 +33,10 @@ use shared_api::config::placement;
 use shared_api::config::protect::{Backups, SCHEDULE, TEST_SCHEDULE, is_protection_key};
 use shared_api::config::scheduled;
 use shared_api::config::{
-    Devices, Map, dependencies, device, disk_source, dns_aliases, machine, oci, replicas, setting,
+    Devices, Map, dependencies, device, disk_source, machine, oci, replicas, setting,
     shared_network, start_protection,
 };
 use shared_api::exports::Index;
-use shared_api::instances;
 use shared_api::instances::application::is_application;
 use shared_api::operations::Operation;
 
@@ -53,7 +52,7 @@ const INSTANCE_KEYS: [(&str, &str); 5] = [
 
 /// The evidence that a restored instance works.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Proof {
+pub(super) enum Proof {
     Command,
     /// All instances of its group become healthy, keep running or complete.
     Health,
@@ -244,16 +243,15 @@ impl<'a> Temporary<'a> {
             attachments.push(Attachment { saved: saved.clone(), pool, name, fate });
         }
 
-        let aliases = instance.expanded_devices.values().flat_map(dns_aliases::of);
-        let service = Service {
-            id,
-            name: restore.backup.subject.name.clone(),
-            aliases: aliases.map(str::to_owned).collect(),
-            dependencies: dependencies::of(&instance.config),
-            provider: shared_network::provider(&instance.config).map(str::to_owned),
-        };
+        let name = &restore.backup.subject.name;
+        let service = Service::new(id, name, &instance.config, &instance.expanded_devices);
 
-        isolate(&mut instance, proof);
+        instance.config.extend(instance.expanded_config.clone());
+        isolate(&mut instance.config, &mut instance.expanded_devices, proof);
+        instance.devices = instance.expanded_devices.clone();
+        instance.profiles.clear();
+        instance.ephemeral = false;
+
         instance.devices = own_devices(&instance, &Devices::new(), &index.pool, &attachments);
         index.addresses.clear();
         index.config.get_or_insert_default().container = Some(instance);
@@ -271,34 +269,29 @@ impl<'a> Temporary<'a> {
     }
 }
 
-/// Gives an instance the keys of its profiles, and removes everything with which it could reach the outside.
-fn isolate(instance: &mut instances::Instance, proof: Proof) {
-    instance.config.extend(instance.expanded_config.clone());
-    instance.config.remove("raw.lxc");
-    instance.config.remove(machine::RAW_QEMU);
-    instance.config.remove(placement::GROUP);
-    instance.config.remove(start_protection::KEY);
-    disarm(&mut instance.config, &INSTANCE_KEYS);
-    instance.config.remove(dependencies::KEY);
-    instance.config.remove(shared_network::KEY);
-    scheduled::pause(&mut instance.config);
-    if proof == Proof::Command && is_application(&instance.config) {
-        instance.config.insert("healthcheck.command".to_owned(), oci::NO_CHECK.to_owned());
+/// Removes everything with which an instance could reach the outside from its expanded keys and devices.
+pub(super) fn isolate(config: &mut Map, devices: &mut Devices, proof: Proof) {
+    config.remove("raw.lxc");
+    config.remove(machine::RAW_QEMU);
+    config.remove(placement::GROUP);
+    config.remove(start_protection::KEY);
+    disarm(config, &INSTANCE_KEYS);
+    config.remove(dependencies::KEY);
+    config.remove(shared_network::KEY);
+    scheduled::pause(config);
+    if proof == Proof::Command && is_application(config) {
+        config.insert("healthcheck.command".to_owned(), oci::NO_CHECK.to_owned());
     }
 
-    instance.expanded_devices.retain(|_, options| match device::get(options, "type") {
+    devices.retain(|_, options| match device::get(options, "type") {
         Some("disk") => options.contains_key("pool") || disk_source::is_tmpfs(options),
         // The TPM can have the key of an encrypted disk.
         kind => kind == Some("tpm"),
     });
-    instance.devices = instance.expanded_devices.clone();
-
-    instance.profiles.clear();
-    instance.ephemeral = false;
 }
 
 /// Replaces the keys for protection by [`VOLUME_KEYS`] and `further` ones, so that no schedule applies to a test.
-fn disarm(config: &mut Map, further: &[(&str, &str)]) {
+pub(super) fn disarm(config: &mut Map, further: &[(&str, &str)]) {
     config.retain(|key, _| !is_protection_key(key));
     let keys = VOLUME_KEYS.iter().chain(further);
     config.extend(keys.map(|(key, value)| ((*key).to_owned(), (*value).to_owned())));

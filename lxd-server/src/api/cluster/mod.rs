@@ -3,6 +3,7 @@
 mod doctor;
 mod groups;
 mod history;
+mod links;
 mod members;
 mod tunnels;
 
@@ -38,6 +39,7 @@ pub(super) fn routes() -> Router {
         .merge(groups::routes())
         .merge(doctor::routes())
         .merge(history::routes())
+        .merge(links::routes())
         .merge(members::routes())
         .merge(tunnels::routes())
 }

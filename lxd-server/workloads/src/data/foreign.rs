@@ -10,7 +10,7 @@ use futures::stream::BoxStream;
 use host::export::{self, Source};
 use host::image::Error as ArchiveError;
 use host::storage::Pool;
-use host::storage::volumes::{self, BackupPart, Claim, Limits, Quota};
+use host::storage::volumes::{self, BackupPart, Claim, Limits, Quota, block};
 use lxd_member::context::Context;
 use lxd_member::error::{Error, ErrorContext, Result};
 use lxd_member::peers::streams::CHUNK_BYTES;
@@ -36,6 +36,8 @@ pub(crate) enum Foreign {
     Download(Box<Download>),
     /// A server whose offer has been read.
     Server(OfferedVolume),
+    /// The next round from another site. Until then, the volume is empty.
+    Later,
 }
 
 /// A backup that is unpacked while it arrives.
@@ -68,7 +70,9 @@ impl Foreign {
                 Ok(Self::Upload(Arc::clone(upload)))
             }
             Self::Server(offered) => Ok(Self::Server(offered.attached(number))),
-            Self::Download(_) => Err(Error::internal("The download only contains one volume")),
+            Self::Download(_) | Self::Later => {
+                Err(Error::internal("The source only has one volume"))
+            }
         }
     }
 
@@ -89,6 +93,15 @@ impl Foreign {
                 Box::pin(upload.advance(rest)).await
             }
             Self::Download(files) => files.fetch(pool, claim, None, quota, id).await,
+            Self::Later => {
+                let created = volumes::create_volume(pool, claim, volumes::Origin::Empty, id);
+                created.await.map_err(host_error)?;
+
+                let Some(bytes) = parts.last().and_then(|part| part.block_bytes) else {
+                    return Ok(());
+                };
+                block::extend(pool, claim.volume_name(), bytes).await.map(drop).map_err(host_error)
+            }
             Self::Server(offered) => {
                 let names = Vec::from_iter(parts.iter().map(|part| part.snapshot.clone()));
                 let snapshots = Vec::from_iter(names.iter().flatten().cloned());

@@ -29,9 +29,14 @@ use shared_api::migration::{Peer, SOCKET};
 use shared_api::operations::Operation;
 use shared_api::reason::Reason;
 use std::collections::HashSet;
+use std::slice;
+use std::time::Duration;
 
 /// The key with the project in the metadata of a waiting operation.
 pub(crate) const PROJECT: &str = "project";
+
+/// The longest interruption after which a copy continues.
+const PATIENCE: Duration = limits::TRANSFER_INTERRUPTION_MAX;
 
 /// The first message of the receiver.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
@@ -89,7 +94,7 @@ pub(crate) fn spawn(
         }
         let connector = Connector::Dials(Dialer::new(&peer)?);
         return ctx.operations.spawn(task, move |progress| async move {
-            Box::pin(link::run(connector, &progress, work)).await
+            Box::pin(link::run(connector, PATIENCE, &progress, work)).await
         });
     }
 
@@ -103,7 +108,7 @@ pub(crate) fn spawn(
     let spawned =
         ctx.operations.spawn_with_sockets(task, 1, metadata, |progress, mut sockets| {
             let connector = Connector::Waits(sockets.repeat_first());
-            async move { Box::pin(link::run(connector, &progress, work)).await }
+            async move { Box::pin(link::run(connector, PATIENCE, &progress, work)).await }
         })?;
     let metadata = Some(Metadata::from_iter([(SOCKET.to_owned(), secret.into())]));
     Ok(Operation { metadata, ..spawned })
@@ -209,7 +214,8 @@ impl OfferedVolume {
 
             let mut data = link.data().await;
             let mut frames = Frames::new(frames::decode(&mut *data));
-            frames.stage(&mut staging, names.len()).await.map_err(host_error)?;
+            let staged = frames.stage(slice::from_mut(&mut staging), names.len());
+            staged.await.map_err(host_error)?;
             staging.activate().await.map_err(host_error)
         };
 

@@ -144,6 +144,18 @@ impl Replacement {
         disk.check_snapshot(pool, &self.files.volume, &self.files.name, quota).await
     }
 
+    /// Returns the names of the temporary snapshots, in the order in which they are received.
+    pub(crate) fn names(&self) -> Vec<Option<String>> {
+        let ids = self.new.iter().map(|new| new.id).chain([self.files.id]);
+        ids.map(temporary).map(Some).collect()
+    }
+
+    /// Claims the temporary snapshots for a job.
+    pub(crate) async fn claim(&self, job: &mut Job, pool: &Pool) -> Result<Claim> {
+        let names = self.names().into_iter().flatten().collect();
+        claims::snapshots(job, pool, &self.files.volume, names, User::Nobody).await
+    }
+
     /// Receives the new snapshots, and then the files, as temporary snapshots that the job claims.
     pub(crate) async fn receive<C: DeserializeOwned + Send + Sync + 'static>(
         &self,
@@ -152,10 +164,8 @@ impl Replacement {
         pool: &Pool,
         original: &Supplier<C>,
     ) -> Result<()> {
-        let ids = self.new.iter().map(|new| new.id).chain([self.files.id]);
-        let names = Vec::from_iter(ids.map(temporary));
-        let received = Vec::from_iter(names.iter().cloned().map(Some));
-        let claim = claims::snapshots(job, pool, &self.files.volume, names, User::Nobody).await?;
+        let received = self.names();
+        let claim = self.claim(job, pool).await?;
 
         let pool = &pool.clone().with_volume_size(self.size);
         match original {
@@ -204,7 +214,7 @@ impl Replacement {
     }
 
     /// Checks that the received files fit into the volume, and chooses how they replace its present ones.
-    async fn checked(self, pool: &Pool) -> Result<Self> {
+    pub(crate) async fn checked(self, pool: &Pool) -> Result<Self> {
         let SnapshotContents { volume, name, .. } = &self.files;
         volumes::check_snapshot_size(pool, volume, name, self.size).await.map_err(error)?;
         Ok(Self { exchange: Exchange::of(pool, volume, name, self.size), ..self })

@@ -3,7 +3,7 @@
 use super::disks::History;
 use super::pause::Pause;
 use super::transfer::precopy::Precopies;
-use base::id::{InstanceId, VolumeId};
+use base::id::{InstanceId, PointId, VolumeId};
 use lxd_member::context::{Context, FeatureState};
 use parking_lot::Mutex;
 use std::collections::HashMap;
@@ -15,6 +15,8 @@ pub(crate) struct State {
     pub pauses: Mutex<HashMap<InstanceId, Pause>>,
     /// The disks that running machines have written since a snapshot or backup.
     pub disks: Mutex<HashMap<VolumeId, History>>,
+    /// The points of each machine that a standby site has or receives.
+    pub standby_points: Mutex<HashMap<InstanceId, Vec<PointId>>>,
     /// The running instances that are leaving their place.
     pub precopies: Precopies,
 }

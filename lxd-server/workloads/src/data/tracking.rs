@@ -2,6 +2,7 @@
 //!
 //! Without a report, the round reads the whole disk and compares checksums. A failure therefore only costs time.
 
+use super::shared;
 use base::id::InstanceId;
 use host::instance::Machine;
 use host::storage::volumes::points::{Capture, Format, SectionHeader};
@@ -71,7 +72,7 @@ pub(super) async fn fix(capture: &mut Capture, mut tracked: Option<Tracked<'_>>)
     Ok(())
 }
 
-/// Lets a machine forget the changes since all points that no replica has or receives.
+/// Lets a machine forget the changes since all points that no replica or standby has or receives.
 pub(crate) async fn forget_unused(ctx: &Context, id: InstanceId) {
     let machine = Machine::new(&*ctx.runtime, id);
     if !machine.is_running() {
@@ -79,7 +80,8 @@ pub(crate) async fn forget_unused(ctx: &Context, id: InstanceId) {
     }
 
     let Ok(all) = ctx.db.read_local(|tx| replicas::of_instance(tx, id)).await else { return };
-    let points = Vec::from_iter(all.iter().flat_map(Replica::points));
+    let mut points = Vec::from_iter(all.iter().flat_map(Replica::points));
+    points.extend(shared::state(ctx).standby_points.lock().get(&id).into_iter().flatten());
     if let Err(error) = machine.keep_marks(&points).await {
         tracing::debug!(%id, %error, "Changes are still recorded");
     }

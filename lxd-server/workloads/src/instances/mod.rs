@@ -64,6 +64,7 @@ mod scheduled_starts;
 mod screen;
 mod shared;
 pub(crate) mod snapshots;
+pub(crate) mod standby;
 pub mod state;
 mod streams;
 mod tenancy;

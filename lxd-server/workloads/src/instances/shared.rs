@@ -26,6 +26,8 @@ pub(super) struct State {
     pub post_starts: Mutex<BTreeMap<InstanceId, JoinHandle<Result<()>>>>,
     /// The instances that were restarted automatically a short time ago.
     pub restarts: Mutex<BTreeMap<InstanceId, Restart>>,
+    /// The generations with which the other site leads projects that this one leads, too.
+    pub rivals: Mutex<BTreeMap<String, u32>>,
     /// The lock with which each conversion of ports starts from the ACL that the previous one has left.
     pub stack_turn: tokio::sync::Mutex<()>,
     /// The backends and copies that are being stopped, once for each stop in progress.

@@ -4,7 +4,7 @@ use super::outages::{self, Cause};
 use super::{
     addresses, apply, autorestart, dependencies, ephemeral, exports, health, identities,
     life_cycle, lock_here, parents, provider, reconnect, recovery, rehearsal, require_here,
-    require_root_disk, snapshots, task, tenancy, watch, withdrawal,
+    require_root_disk, snapshots, standby, task, tenancy, watch, withdrawal,
 };
 use crate::data::pause::{self, control, control_error};
 use crate::replicas::{lease, mirror};
@@ -208,6 +208,13 @@ async fn stay_stopped(ctx: &Context, id: InstanceId) -> Result<()> {
     apply::remove_rules(ctx, id).await
 }
 
+/// Stops a locked instance for the other site, also if it only waits for a start.
+pub(crate) async fn stop_for_good(ctx: &Context, id: InstanceId) -> Result<()> {
+    autorestart::disarm(ctx, id);
+    stop_in_time(ctx, id).await?;
+    stay_stopped(ctx, id).await
+}
+
 async fn restart(ctx: &Context, id: InstanceId, how: Stop) -> Result<()> {
     require_running(ctx, id, "The instance is already stopped")?;
     let found = ctx.db.read_local(|tx| expand::by_id(tx, id)).await?;
@@ -249,6 +256,7 @@ pub async fn start(ctx: &Context, id: InstanceId) -> Result<()> {
     if found.row.node != ctx.node.id() {
         return Err(Error::not_found("Instance not found"));
     }
+    ctx.db.read_local(|tx| standby::require_leader(tx, &found.row)).await?;
     if is_application(&found.config) {
         // A full disk must not prevent a start.
         let _ = ConsoleLog::mark_start(&records(&ctx.dir, id));
@@ -303,18 +311,18 @@ pub async fn start(ctx: &Context, id: InstanceId) -> Result<()> {
 }
 
 /// Returns whether the daemon may start a locked instance without a request. An instance with
-/// `security.protection.start` is recorded as stopped instead, so that it does not start when the key is unset. An
-/// instance whose dependencies are not ready is recorded as waiting.
+/// `security.protection.start`, or one that the other site runs, is recorded as stopped instead, so that it does not start
+/// when that ends. An instance whose dependencies are not ready is recorded as waiting.
 pub async fn admit_unattended(ctx: &Context, id: InstanceId) -> Result<bool> {
     let found = ctx.db.read_local(|tx| expand::by_id(tx, id)).await?;
     if ctx.runtime.is_running(id) {
         return Ok(true);
     }
-    if !start_protection::is_on(&found.config) {
+    if !start_protection::is_on(&found.config) && standby::may_start(ctx, &found.row).await? {
         return Ok(!Box::pin(dependencies::must_wait(ctx, &found)).await?);
     }
 
-    tracing::info!(instance = found.row.name, "A protected instance stays stopped");
+    tracing::info!(instance = found.row.name, "An instance that may not start stays stopped");
     stay_stopped(ctx, id).await?;
     ctx.tasks.wake(GUARDING);
     Ok(false)

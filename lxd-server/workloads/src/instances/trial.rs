@@ -14,8 +14,8 @@ use lxd_resources::model::errors::host_error;
 use lxd_resources::model::expand::{self, Expanded};
 use serde::{Deserialize, Serialize};
 use shared_api::config::autorestart::Autorestart;
-use shared_api::config::dependencies::{Condition, Dependency};
-use shared_api::config::{scheduled, stack};
+use shared_api::config::dependencies::{self, Condition, Dependency};
+use shared_api::config::{Devices, Map, dns_aliases, scheduled, shared_network, stack};
 use shared_api::instances::application::{HealthStatus, is_application};
 use std::net::Ipv4Addr;
 use std::time::Duration;
@@ -64,6 +64,19 @@ enum Phase {
     Completed,
     /// The program has ended, and its exit code is known unless it was stopped.
     Ended(Option<i32>),
+}
+
+impl Service {
+    /// Describes the temporary instance with this id for an original.
+    pub fn new(id: InstanceId, name: &str, config: &Map, devices: &Devices) -> Self {
+        Self {
+            id,
+            name: name.to_owned(),
+            aliases: devices.values().flat_map(dns_aliases::of).map(str::to_owned).collect(),
+            dependencies: dependencies::of(config),
+            provider: shared_network::provider(config).map(str::to_owned),
+        }
+    }
 }
 
 impl Undo for DeleteEnclosure {

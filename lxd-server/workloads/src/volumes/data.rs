@@ -169,7 +169,7 @@ pub(super) async fn limit(
 }
 
 /// Returns the limit for the files of a volume in bytes. The file of a block volume needs none.
-pub(super) fn quota(volume: &table::Volume) -> Option<u64> {
+pub(crate) fn quota(volume: &table::Volume) -> Option<u64> {
     size(volume).filter(|_| !volume.is_block)
 }
 

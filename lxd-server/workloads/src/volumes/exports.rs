@@ -262,7 +262,7 @@ fn owners_of(config: &Map) -> Result<HostIds> {
 }
 
 /// Removes the keys that describe how the original volume was stored.
-pub(super) fn forget_storage(config: &mut Map) {
+pub(crate) fn forget_storage(config: &mut Map) {
     config.retain(|key, _| !key.starts_with("volatile.") && !key.starts_with("block."));
 }
 

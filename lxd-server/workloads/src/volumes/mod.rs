@@ -31,13 +31,13 @@ pub(crate) use copy::AttachedCopy;
 pub use copy::{VolumeCopy, receive};
 pub use create::create;
 pub use data::{GrowVolume, ReleaseVolume, RenameVolume, ResizeVolume, VolumeData, resume};
-pub(crate) use data::{block_size, capacity, restore_size};
+pub(crate) use data::{block_size, capacity, quota, restore_size};
 pub use disks::import_disk;
 pub(crate) use disks::{NewDisk, exact_size};
-pub(crate) use exports::index as export_index;
 pub use exports::{
     create_backup, delete_backup, export, get_backup, list_backups, rename_backup, restore,
 };
+pub(crate) use exports::{forget_storage, index as export_index};
 pub use iso::import_iso;
 pub use list::{get, list, state, url};
 pub use lxd_resources::model::volume_users::find as attached;

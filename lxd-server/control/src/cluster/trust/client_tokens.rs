@@ -182,7 +182,7 @@ fn is_expired(token: &Token, now: Timestamp) -> bool {
 }
 
 /// Returns the addresses at which clients reach this server or the members of its cluster.
-pub(crate) async fn addresses(ctx: &Context) -> Result<Vec<String>> {
+pub async fn addresses(ctx: &Context) -> Result<Vec<String>> {
     let addresses: Vec<String> = if member::is_clustered(ctx) {
         let members = ctx.db.read(members::without_witnesses).await?;
         let online = members

@@ -4,6 +4,7 @@ mod access_services;
 pub(super) mod coverage;
 pub(super) mod dry_runs;
 pub(super) mod lateness;
+mod standby;
 mod view;
 
 use super::failover::originals;
@@ -25,6 +26,7 @@ use lxd_resources::model::names::instance_url;
 use lxd_resources::model::{cache, projects};
 use lxd_resources::networks::floating;
 use lxd_workloads::replicas::scope::{self, Scope};
+use lxd_workloads::sites;
 use shared_api::backups::Kind;
 use shared_api::health::{Assessment, Code, Finding};
 use shared_api::protection::Protection;
@@ -89,7 +91,13 @@ pub async fn list(
         draft
     });
     let others = others.iter().map(|coverage| coverage.draft(&view, errors));
-    Ok(instances.chain(others).map(Draft::assess).collect())
+
+    let sites = ctx.db.read_local(|tx| sites::status::list(tx, view.now)).await?;
+    let assess = |mut draft: Draft| {
+        standby::add(&mut draft, &sites);
+        draft.assess()
+    };
+    Ok(instances.chain(others).map(assess).collect())
 }
 
 /// Returns the protection of the instances that are on offline members, or whose failovers are still reported. It

@@ -9,14 +9,17 @@ use lxd_member::error::{Error, Result};
 use lxd_member::operations::sockets::Socket;
 use lxd_member::peers::dial::Dialer;
 use std::future::pending;
+use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout, timeout_at};
 
 /// The way in which one side gets its WebSockets.
-pub(in crate::data) enum Connector {
+pub(crate) enum Connector {
     Dials(Dialer),
     /// The other server or a relay connects to the operation.
     Waits(BoxStream<'static, Socket>),
+    /// The stream opens a WebSocket whenever it is polled.
+    Calls(BoxStream<'static, Result<Socket>>),
 }
 
 /// The present state of a link.
@@ -37,6 +40,7 @@ impl Connector {
     pub(super) async fn connect(&mut self) -> Result<Socket> {
         match self {
             Self::Dials(dialer) => Box::pin(dialer.connect()).await,
+            Self::Calls(calls) => calls.next().await.unwrap_or_else(|| Err(lost())),
             Self::Waits(_) => timeout(limits::MIGRATION_SILENCE, self.accept())
                 .await
                 .map_err(|_| Error::invalid("Timed out waiting for websockets to connect")),
@@ -50,6 +54,7 @@ impl Connector {
         socket: &mut Option<Socket>,
         wire: &mut Wire,
         state: &watch::Sender<State>,
+        patience: Duration,
     ) -> Error {
         while let Some(present) = socket {
             let exchange = async {
@@ -71,7 +76,7 @@ impl Connector {
                 Err(End::Failed(error)) => Err(error),
                 Err(End::Interrupted(cause)) => {
                     *socket = None;
-                    self.resume(state, cause).await
+                    self.resume(state, patience, cause).await
                 }
             };
             match next {
@@ -83,9 +88,15 @@ impl Connector {
     }
 
     /// Returns the next WebSocket after an interruption with this cause.
-    async fn resume(&mut self, state: &watch::Sender<State>, cause: Error) -> Result<Socket> {
+    async fn resume(
+        &mut self,
+        state: &watch::Sender<State>,
+        patience: Duration,
+        cause: Error,
+    ) -> Result<Socket> {
         let present = *state.borrow();
         let since = match present {
+            _ if patience.is_zero() => return Err(cause),
             State::New | State::Complete => return Err(cause),
             State::Connected => Instant::now(),
             State::Interrupted { since } => since,
@@ -97,9 +108,10 @@ impl Connector {
             match self {
                 Self::Dials(dialer) => Box::pin(dialer.reconnect()).await,
                 Self::Waits(_) => Ok(self.accept().await),
+                Self::Calls(_) => Box::pin(self.connect()).await,
             }
         };
-        timeout_at(since + limits::TRANSFER_INTERRUPTION_MAX, next).await.unwrap_or(Err(cause))
+        timeout_at(since + patience, next).await.unwrap_or(Err(cause))
     }
 
     /// Waits until the other side connects.

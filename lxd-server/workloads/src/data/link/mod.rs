@@ -6,7 +6,7 @@ mod connector;
 mod tests;
 mod wire;
 
-pub(super) use connector::Connector;
+pub(crate) use connector::Connector;
 
 use super::transfer::reporter;
 use base::limits;
@@ -18,12 +18,16 @@ use lxd_member::peers::streams::CHUNK_BYTES;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt, DuplexStream, duplex};
 use tokio::sync::{Mutex, MutexGuard, watch};
 use tokio::time::timeout;
 use tokio_util::io::InspectReader;
 use tokio_util::sync::CancellationToken;
 use wire::{WINDOW_BYTES, Wire};
+
+/// Characters of the other side's error that are reported.
+const ERROR_CHARS_MAX: usize = 2000;
 
 /// One end of a connection. Clones share it.
 #[derive(Clone)]
@@ -37,10 +41,11 @@ struct Ends {
     progress: Progress,
 }
 
-/// Runs one side of a copy. Its reads and writes fail if the connection ends for good, the other side fails, or the
-/// operation is cancelled. The result then names that cause.
-pub(super) async fn run<F: Future<Output = Result<()>>>(
+/// Runs one side of a copy. Its reads and writes fail if an interruption outlasts `patience`, the other side fails, or
+/// the operation is cancelled. The result then names that cause.
+pub(crate) async fn run<F: Future<Output = Result<()>>>(
     mut connector: Connector,
+    patience: Duration,
     progress: &Progress,
     work: impl FnOnce(Link) -> F,
 ) -> Result<()> {
@@ -68,7 +73,7 @@ pub(super) async fn run<F: Future<Output = Result<()>>>(
     let first = tokio::select! {
         biased;
         done = &mut work => Ok(done),
-        cause = Box::pin(connector.serve(&mut socket, &mut wire, &link.0.state)) => Err(cause),
+        cause = Box::pin(connector.serve(&mut socket, &mut wire, &link.0.state, patience)) => Err(cause),
         () = progress.cancelled() => Err(Error::conflict("The operation was cancelled")),
     };
     link.0.closed.cancel();
@@ -93,23 +98,23 @@ impl Link {
     }
 
     /// Sends a message.
-    pub(super) async fn send(&self, message: &(impl Serialize + Sync)) -> Result<()> {
+    pub(crate) async fn send(&self, message: &(impl Serialize + Sync)) -> Result<()> {
         self.send_bytes(&serde_json::to_vec(message).context("write a message")?).await
     }
 
     /// Returns the next message.
-    pub(super) async fn receive<T: DeserializeOwned>(&self) -> Result<T> {
+    pub(crate) async fn receive<T: DeserializeOwned>(&self) -> Result<T> {
         let text = self.receive_bytes(limits::INDEX_BYTES_MAX).await?;
         serde_json::from_slice(&text).map_err(|_| malformed())
     }
 
     /// Sends bytes after their length.
-    pub(super) async fn send_bytes(&self, bytes: &[u8]) -> Result<()> {
+    pub(crate) async fn send_bytes(&self, bytes: &[u8]) -> Result<()> {
         self.send_all(AsyncReadExt::chain(&(bytes.len() as u64).to_be_bytes()[..], bytes)).await
     }
 
     /// Returns the bytes of [`Self::send_bytes`], of which there may be `limit`.
-    pub(super) async fn receive_bytes(&self, limit: u64) -> Result<Vec<u8>> {
+    pub(crate) async fn receive_bytes(&self, limit: u64) -> Result<Vec<u8>> {
         let mut from = self.data().await;
         let mut bytes = Vec::new();
         let length = from.read_u64().await.map_err(|_| lost())?;
@@ -123,19 +128,24 @@ impl Link {
     }
 
     /// Sends data that marks its own end.
-    pub(super) async fn send_all(&self, data: impl AsyncRead + Unpin) -> Result<()> {
+    pub(crate) async fn send_all(&self, data: impl AsyncRead + Unpin) -> Result<()> {
         let mut data = tokio::io::BufReader::with_capacity(CHUNK_BYTES, data);
         let mut to = self.0.to.lock().await;
         tokio::io::copy_buf(&mut data, &mut *to).await.map(drop).map_err(|_| lost())
     }
 
     /// Returns the bytes that the other side sends.
-    pub(super) async fn data(&self) -> MutexGuard<'_, Data> {
+    pub(crate) async fn data(&self) -> MutexGuard<'_, Data> {
         self.0.from.lock().await
     }
 
+    /// Like [`Self::data`], for the last bytes that the other side sends.
+    pub(crate) async fn rest(&self) -> Data {
+        std::mem::replace(&mut *self.data().await, Box::new(tokio::io::empty()))
+    }
+
     /// Waits until the other side has closed the connection. Later errors of the work are not attributed to that.
-    pub(super) async fn finish(&self) {
+    pub(crate) async fn finish(&self) {
         self.0.state.send_replace(State::Complete);
         let _ = timeout(limits::PEER_TIMEOUT, self.0.closed.cancelled()).await;
     }
@@ -147,8 +157,14 @@ impl Link {
 }
 
 /// Returns the error for a side that does not follow the protocol.
-pub(super) fn malformed() -> Error {
+pub(crate) fn malformed() -> Error {
     Error::invalid("The other server has sent an invalid message")
+}
+
+/// Returns the error that the other side has reported.
+pub(crate) fn foreign_error(text: &str) -> Error {
+    let text = String::from_iter(text.chars().take(ERROR_CHARS_MAX));
+    Error::invalid(text).prefix("The other server has failed")
 }
 
 fn lost() -> Error {

@@ -41,7 +41,15 @@ async fn side(
         let mut connector = Connector::Waits(next.boxed());
         let mut socket = Some(connector.connect().await.unwrap());
         let mut wire = Wire::new(Box::new(Cursor::new(data)), arrived, read);
-        connector.serve(&mut socket, &mut wire, &watch::Sender::new(State::New)).await.message
+        connector
+            .serve(
+                &mut socket,
+                &mut wire,
+                &watch::Sender::new(State::New),
+                limits::TRANSFER_INTERRUPTION_MAX,
+            )
+            .await
+            .message
     });
 
     let mut bytes = Vec::new();

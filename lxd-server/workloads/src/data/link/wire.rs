@@ -4,7 +4,7 @@
 //! Both therefore always read their socket, so notices arrive at once, and no connection times out while a side is busy.
 //! A side also keeps those bytes, and repeats the missing ones on the next WebSocket.
 
-use super::{lost, malformed};
+use super::{foreign_error, lost, malformed};
 use base::limits;
 use futures::stream::BoxStream;
 use futures::{Sink, SinkExt, StreamExt};
@@ -25,8 +25,6 @@ use tokio::time::{interval, timeout};
 pub(super) const WINDOW_BYTES: usize = 8 << 20;
 /// The version of everything in the WebSocket. Both sides must have the same one.
 const VERSION: u32 = 2;
-/// Characters of the other side's error that are reported.
-const ERROR_CHARS_MAX: usize = 2000;
 
 type Incoming = BoxStream<'static, Frame>;
 type Outgoing = Pin<Box<dyn Sink<Frame, Error = Error> + Send>>;
@@ -220,10 +218,7 @@ impl Inbox {
                     }
                 }
                 (Some(Notice::Read(total)), _) => drop(self.confirm.send_replace(total)),
-                (Some(Notice::Failed(text)), _) => {
-                    let text = String::from_iter(text.chars().take(ERROR_CHARS_MAX));
-                    return End::Failed(Error::invalid(text).prefix("The other server has failed"));
-                }
+                (Some(Notice::Failed(text)), _) => return End::Failed(foreign_error(&text)),
                 _ => return End::Failed(malformed()),
             }
         }

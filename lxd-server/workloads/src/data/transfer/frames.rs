@@ -11,6 +11,7 @@ use lxd_member::peers::bandwidth::Data;
 use lxd_resources::model::errors::host_error;
 use serde::{Deserialize, Serialize};
 use std::io::{self, ErrorKind};
+use std::mem;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use tokio::io::AsyncRead;
@@ -28,7 +29,9 @@ const DATA: u8 = 0;
 /// A part of a stream.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub(in crate::data) enum Frame {
+pub(crate) enum Frame {
+    /// The next section belongs to the volume with this index, instead of the first one.
+    Track(usize),
     /// The following data belongs to this section. A section without data is void.
     Section(SectionHeader),
     #[serde(skip)]
@@ -47,21 +50,21 @@ pub(crate) struct Sink {
 }
 
 /// The receiver's end of a stream. It also is the stream of the data in the present section.
-pub(in crate::data) struct Frames<'a> {
+pub(crate) struct Frames<'a> {
     stream: BoxStream<'a, Frame>,
     /// A frame that was read too early.
     next: Option<Frame>,
 }
 
 /// Returns a new stream.
-pub(in crate::data) fn channel() -> (Sink, BoxStream<'static, Frame>) {
+pub(crate) fn channel() -> (Sink, BoxStream<'static, Frame>) {
     let (frames, mut sent) = mpsc::channel(FRAMES_AHEAD);
     let sent = stream::poll_fn(move |context| sent.poll_recv(context));
     (Sink { frames, ended: CancellationToken::new() }, sent.boxed())
 }
 
 /// Returns the bytes of a stream.
-pub(in crate::data) fn encode(frames: BoxStream<'static, Frame>) -> Data {
+pub(crate) fn encode(frames: BoxStream<'static, Frame>) -> Data {
     reader(frames.map(|frame| match frame {
         Frame::Data(data) => with_length(&[&[DATA], &data]),
         other => with_length(&[&serde_json::to_vec(&other).expect("frames can be written")]),
@@ -69,7 +72,7 @@ pub(in crate::data) fn encode(frames: BoxStream<'static, Frame>) -> Data {
 }
 
 /// Reverses [`encode`]. The stream ends before the first invalid frame.
-pub(in crate::data) fn decode<'a>(data: impl AsyncRead + Send + 'a) -> BoxStream<'a, Frame> {
+pub(crate) fn decode<'a>(data: impl AsyncRead + Send + 'a) -> BoxStream<'a, Frame> {
     let parse = |frame: Bytes| match frame.first() {
         Some(&DATA) => Some(Frame::Data(frame.slice(1..))),
         _ => serde_json::from_slice(&frame).ok(),
@@ -116,14 +119,17 @@ impl Sink {
         let _ = self.send(Frame::Failed(error.message.clone())).await;
     }
 
-    pub(super) async fn send(&self, frame: Frame) -> Result<()> {
+    pub(crate) async fn send(&self, frame: Frame) -> Result<()> {
         match self.ended.run_until_cancelled(self.frames.send(frame)).await {
             Some(Ok(())) => Ok(()),
             _ => Err(host_error(storage::Error::Interrupted)),
         }
     }
 
-    async fn send_section(&self, capture: &mut Capture) -> Result<()> {
+    async fn send_section(&self, track: usize, capture: &mut Capture) -> Result<()> {
+        if track > 0 {
+            self.send(Frame::Track(track)).await?;
+        }
         self.send(Frame::Section(capture.header)).await?;
 
         let frames = PollSender::new(self.frames.clone()).sink_map_err(|_| ErrorKind::BrokenPipe);
@@ -140,33 +146,38 @@ impl Sink {
 }
 
 impl Receiver for Sink {
-    fn take<'a>(&'a self, _: usize, capture: &'a mut Capture) -> BoxFuture<'a, Result<()>> {
-        self.send_section(capture).boxed()
+    fn take<'a>(&'a self, track: usize, capture: &'a mut Capture) -> BoxFuture<'a, Result<()>> {
+        self.send_section(track, capture).boxed()
     }
 }
 
 impl<'a> Frames<'a> {
     /// Begins to read a stream, which also ends when the operation of the caller is cancelled.
-    pub(in crate::data) fn new(stream: BoxStream<'a, Frame>) -> Self {
+    pub(crate) fn new(stream: BoxStream<'a, Frame>) -> Self {
         Self { stream: stream.take_until(programs::cancelled()).fuse().boxed(), next: None }
     }
 
-    /// Stages this number of points.
-    pub(in crate::data) async fn stage(
+    /// Stages this number of points, each of which covers all volumes.
+    pub(crate) async fn stage(
         &mut self,
-        staging: &mut Staging<'_>,
+        volumes: &mut [Staging<'_>],
         mut points: usize,
     ) -> Result<(), storage::Error> {
+        let mut track = 0;
         while points > 0 {
             self.peek().await;
             match self.next.take() {
+                Some(Frame::Track(next)) if next < volumes.len() => track = next,
                 Some(Frame::Section(header)) => {
+                    let staging = &mut volumes[mem::take(&mut track)];
                     if let Some(Frame::Data(_)) = self.peek().await {
                         Box::pin(staging.receive(header, StreamReader::new(&mut *self))).await?;
                     }
                 }
                 Some(Frame::Complete) => {
-                    Box::pin(staging.complete()).await?;
+                    for staging in &mut *volumes {
+                        Box::pin(staging.complete()).await?;
+                    }
                     points -= 1;
                 }
                 unexpected => {

@@ -1,7 +1,7 @@
 //! Rounds for moves, copies and refreshes. The receiver requests them, and stages their points until it activates the last
 //! one. The volume of an instance has the id of the instance.
 
-pub(super) mod frames;
+pub(crate) mod frames;
 mod preceding;
 pub(crate) mod precopy;
 mod progress;

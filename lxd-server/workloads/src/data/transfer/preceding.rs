@@ -141,7 +141,7 @@ impl Encoder {
 
         match frame {
             Frame::Section(header) if !self.has_begun => self.format = header.format,
-            Frame::Section(_) | Frame::Failed(_) => return None,
+            Frame::Track(_) | Frame::Section(_) | Frame::Failed(_) => return None,
             Frame::Data(data) => {
                 if !self.has_begun && self.requested == Format::Files {
                     parts.push(with_length(&[self.position.to_string().as_bytes()]));

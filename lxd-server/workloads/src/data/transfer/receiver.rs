@@ -23,6 +23,7 @@ use lxd_resources::pools::no_pool;
 use shared_api::config::pool;
 use shared_api::paths;
 use std::io::Cursor;
+use std::slice;
 use std::time::{Duration, Instant};
 use tokio_util::io::InspectReader;
 
@@ -180,7 +181,7 @@ impl Incoming<'_> {
             false => preceding::decode(&request, from),
         });
 
-        let staged = frames.stage(&mut self.staging, data.parts.len()).await;
+        let staged = frames.stage(slice::from_mut(&mut self.staging), data.parts.len()).await;
         staged.map_err(|error| match frames.failure() {
             Some(reason) => data.failure(reason),
             None => host_error(error),

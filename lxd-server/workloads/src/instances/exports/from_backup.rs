@@ -358,7 +358,7 @@ impl Finish for ReplaceInstance {
 }
 
 /// Gives the block disk of a restored instance its length.
-pub(in crate::instances) async fn resize(ctx: &Context, id: InstanceId) -> Result<Outcome> {
+pub(crate) async fn resize(ctx: &Context, id: InstanceId) -> Result<Outcome> {
     let found = ctx.db.read_local(|tx| expand::by_id(tx, id)).await?;
     root_disk::finish(ctx, &available_pool(ctx, &found).await?, id).await
 }
@@ -395,11 +395,7 @@ impl Undo for DeleteTested {
 }
 
 /// Ends a replacement halfway. Until the instance is marked, the unfinished job prevents its start.
-pub(in crate::instances) async fn give_up(
-    ctx: &Context,
-    id: InstanceId,
-    error: Error,
-) -> Result<Outcome> {
+pub(crate) async fn give_up(ctx: &Context, id: InstanceId, error: Error) -> Result<Outcome> {
     let node = ctx.node.id();
     let mark = Map::from([(PARTLY_RESTORED.to_owned(), "true".to_owned())]);
 

@@ -1,0 +1,445 @@
+//! Promotions and demotions. Each can be repeated after an interruption, and only changes the mode of its own site.
+//!
+//! A demotion blocks all starts and stops the instances before its last round. A promotion without force only follows such
+//! a demotion, so no acknowledged write is lost, and no instance runs at both sites.
+
+use super::pass::Occasion;
+use super::reports::{self, Standing, link_name, link_of, recorded};
+use super::steps::{self, Step};
+use super::{change_site, find_separate, mode_changed, routes, task, unit};
+use base::clock;
+use base::failpoint::reached;
+use base::id::TemporaryId;
+use futures::FutureExt;
+use futures::future::join;
+use jiff::Timestamp;
+use lxd_member::access::Caller;
+use lxd_member::context::Context;
+use lxd_member::db::Tx;
+use lxd_member::db::tables::sites::{self, Overview, Phase, Record, Site};
+use lxd_member::db::tables::{preceding, projects as project_table, replicators};
+use lxd_member::error::{Error, Result};
+use lxd_member::operations::{Notes, Progress};
+use lxd_resources::model::projects;
+use shared_api::config::sites::{CLUSTER, REPLICA_CLUSTER, validate_replicator};
+use shared_api::name::ReplicatorName;
+use shared_api::operations::Operation;
+use shared_api::paths;
+use shared_api::sites::{LEADER, ProjectStatePut, Replicator, ReplicatorsPost, STANDBY};
+
+/// A change of the replica mode of a project.
+struct Change {
+    ctx: Context,
+    who: Caller,
+    project: String,
+    is_forced: bool,
+    progress: Progress,
+}
+
+/// Promotes or demotes a project, or ends its replication.
+pub async fn change(
+    ctx: &Context,
+    who: &Caller,
+    project: &str,
+    request: ProjectStatePut,
+    is_forced: bool,
+) -> Result<Operation> {
+    let ProjectStatePut { replica_mode: mode, at } = request;
+    let description = match mode.as_str() {
+        LEADER => "Promoting project",
+        STANDBY => "Demoting project",
+        "" => "Ending the replication of project",
+        _ => {
+            return Err(Error::invalid(format_args!(
+                "Invalid replica mode {mode:?}; use \"{LEADER}\", \"{STANDBY}\" or an empty text"
+            )));
+        }
+    };
+    if at.is_some() && !(is_forced && mode == LEADER) {
+        return Err(Error::invalid("Only a forced promotion can return to an earlier time"));
+    }
+    let checked = ctx.db.read(|tx| preceding::require_gone(tx).and(find_separate(tx, project)));
+    checked.await?;
+
+    let (own, who, project) = (ctx.clone(), who.clone(), project.to_owned());
+    ctx.operations.spawn(task(description, &project), move |progress| async move {
+        let change = Change { ctx: own, who, project, is_forced, progress };
+        let event = match mode.as_str() {
+            LEADER => change.promote(at).boxed().await.map(|()| "project-promoted"),
+            STANDBY => change.demote().boxed().await.map(|()| "project-demoted"),
+            _ => change.clear().await.map(|()| "project-updated"),
+        };
+
+        let Change { ctx, who, project, .. } = &change;
+        ctx.events.lifecycle_in(project, event?, paths::project(project), who, None);
+        Ok(())
+    })
+}
+
+/// Makes a project without a replica mode a leader.
+pub(super) fn lead_first(tx: &mut Tx<'_>, project: &str) -> Result<()> {
+    if sites::get(tx, project)?.is_some() {
+        return Ok(());
+    }
+    let id = find_separate(tx, project)?.id;
+    sites::store(tx, id, &Site { phase: Phase::Leader, generation: 1, ..Site::default() })
+}
+
+impl Change {
+    async fn promote(&self, at: Option<Timestamp>) -> Result<()> {
+        let Self { ctx, who, project, progress, .. } = self;
+        let before = ctx.db.write_idempotent(|tx| begin_promotion(tx, project, at)).await?;
+        reached("promotion: begun");
+
+        match before.map(|site| (site.phase, site)) {
+            None => {}
+            Some((Phase::Leader | Phase::Demoting(_), _)) if at.is_some() => {
+                return Err(Error::invalid("Only a standby can return to an earlier time"));
+            }
+            Some((Phase::Leader | Phase::Demoting(_), site)) => self.lead_again(&site).await?,
+            Some((Phase::Standby, site)) => self.take_over(&site, at).boxed().await?,
+            Some((Phase::Promoting(earlier), site)) => {
+                self.take_over(&site, at.or(earlier)).boxed().await?
+            }
+        }
+        reached("promotion: committed");
+
+        let started = steps::take(ctx, project, Step::Start);
+        let (started, routed) = join(started, routes::publish(ctx, who, project, progress)).await;
+        started
+            .and(routed)
+            .map_err(|error| error.prefix("The project was promoted, but is incomplete"))
+    }
+
+    /// Turns a standby, which accepts no further rounds, into the leader.
+    async fn take_over(&self, site: &Site, at: Option<Timestamp>) -> Result<()> {
+        let Self { ctx, project, .. } = self;
+        let other = self.ask().await;
+        if !self.is_forced
+            && let Err(reason) = require_handover(site, &other)
+        {
+            if site.phase == Phase::Standby {
+                self.set_phase(Phase::Promoting(None), Phase::Standby).await?;
+            }
+            return Err(needs_force(&reason, "which may lose data"));
+        }
+
+        match steps::take(ctx, project, Step::Settle(at)).await {
+            Ok(warnings) => warnings.into_iter().for_each(|text| self.warn(text)),
+            // The member completes its rounds before it starts an instance.
+            Err(error) if self.is_forced && at.is_none() && steps::is_outage(&error) => {}
+            Err(error) => return Err(error),
+        }
+
+        let generation = site.generation.max(other.as_ref().map_or(0, |other| other.generation));
+        let now = clock::now();
+        let warnings = ctx.db.write_idempotent(|tx| lead(tx, project, generation, at, now)).await?;
+        warnings.into_iter().for_each(|text| self.warn(text));
+        if other.is_ok_and(|other| other.phase.mode() == LEADER) {
+            self.warn("The other site still leads, and may run the same instances; demote it");
+        }
+        Ok(())
+    }
+
+    /// Ends an unfinished demotion, and lets the leader prevail over a promotion of the other site.
+    async fn lead_again(&self, site: &Site) -> Result<()> {
+        let Self { ctx, project, .. } = self;
+        let other = self.ask().await.ok();
+        let rival = other.map_or(site.rival, |other| other.rival_of(site.generation));
+        let rival = rival.filter(|rival| *rival >= site.generation);
+        if rival.is_some() && !self.is_forced {
+            let reason = Error::invalid("The other site was promoted");
+            return Err(needs_force(&reason, "which gives up its changes"));
+        }
+
+        let change = |present: &mut Site| {
+            if present.phase != site.phase {
+                return Err(mode_changed());
+            }
+            present.generation = rival.map_or(site.generation, |rival| rival.saturating_add(1));
+            present.phase = Phase::Leader;
+            Ok(())
+        };
+        ctx.db.write_idempotent(|tx| change_site(tx, project, change)).await
+    }
+
+    async fn demote(&self) -> Result<()> {
+        let Self { ctx, project, .. } = self;
+        let site = ctx.db.read(|tx| sites::get(tx, project)).await?;
+        let hands_over = match site.as_ref().map(|site| (site.phase, site.generation)) {
+            Some((Phase::Standby, _)) => return Ok(()),
+            Some((phase @ Phase::Promoting(_), _)) => {
+                return self.set_phase(phase, Phase::Standby).await;
+            }
+            Some((_, generation)) => self.can_hand_over(generation).await?,
+            None => self.require_unused().await.map(|()| false)?,
+        };
+
+        // Most changes travel while the instances still run.
+        let former = site.map(|site| site.phase);
+        if hands_over && former == Some(Phase::Leader) {
+            steps::take(ctx, project, Step::Send(Occasion::Requested)).await?;
+        }
+
+        let attempt = TemporaryId::random();
+        ctx.db.write_idempotent(|tx| begin_demotion(tx, project, former, attempt)).await?;
+        reached("demotion: begun");
+        let Err(error) = self.step_down(attempt, hands_over).boxed().await else { return Ok(()) };
+
+        // The write fails if the demotion has taken effect after all.
+        if hands_over && self.set_phase(Phase::Demoting(attempt), Phase::Leader).await.is_ok() {
+            let outcome = match steps::take(ctx, project, Step::Start).await {
+                Ok(_) => "The project keeps running at this site".to_owned(),
+                Err(other) => format!("This site still leads, but not all instances run ({other})"),
+            };
+            return Err(error.prefix(outcome));
+        }
+        Err(error.prefix("The demotion is unfinished; repeat it"))
+    }
+
+    /// Stops the instances, sends the last round if the site `hands_over`, and makes the project a standby.
+    async fn step_down(&self, attempt: TemporaryId, hands_over: bool) -> Result<()> {
+        let Self { ctx, project, .. } = self;
+        steps::take(ctx, project, Step::Stop).await?;
+        reached("demotion: stopped");
+        if hands_over {
+            steps::take(ctx, project, Step::Send(Occasion::Last(attempt))).await?;
+        }
+        reached("demotion: sent");
+
+        let now = clock::now();
+        ctx.db.write_idempotent(|tx| stand_by(tx, project, attempt, hands_over, now)).await?;
+        reached("demotion: committed");
+        if !hands_over {
+            self.warn(
+                "Before the other site replaces any data, it is kept in snapshots named lost-DATE",
+            );
+        }
+        Ok(())
+    }
+
+    /// Returns whether the other site takes a last round. That is not needed if it was promoted.
+    async fn can_hand_over(&self, generation: u32) -> Result<bool> {
+        let Self { ctx, project, .. } = self;
+        if self.is_forced {
+            return Ok(false);
+        }
+
+        let asked = async {
+            let other = self.ask().await?;
+            if other.phase.mode() == LEADER && other.generation >= generation {
+                return Ok(false);
+            }
+            other.require_standby(generation)?;
+            let replicator = ctx.db.read(|tx| replicators::of_project(tx, project)).await?;
+            replicator.map(|_| true).ok_or_else(|| Error::invalid("The project has no replicator"))
+        };
+        asked.await.map_err(|reason| needs_force(&reason, "which sends no last round"))
+    }
+
+    /// Checks a project that has never been replicated.
+    async fn require_unused(&self) -> Result<()> {
+        let Self { ctx, project, .. } = self;
+        let read = ctx.db.read(|tx| {
+            let instances = unit::replicated_instances(tx, project)?;
+            Ok((
+                link_name(tx, project)?,
+                instances.len() + unit::replicated_volumes(tx, project)?.len(),
+            ))
+        });
+
+        match read.await? {
+            (None, _) => Err(Error::invalid(format_args!(
+                "Set \"{REPLICA_CLUSTER}\" of the project to the link of the leader first"
+            ))),
+            (_, 1..) if !self.is_forced => {
+                let reason = Error::invalid("The project is not empty");
+                Err(needs_force(&reason, "which stops its instances"))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Makes the project an ordinary one. Nothing starts or stops.
+    async fn clear(&self) -> Result<()> {
+        let cleared = self.ctx.db.write_idempotent(|tx| {
+            let mut found = projects::find(tx, &self.project)?;
+            found.config.remove(REPLICA_CLUSTER);
+            project_table::update(tx, &found)?;
+            replicators::delete(tx, found.id)?;
+            sites::delete(tx, found.id)
+        });
+        cleared.await
+    }
+
+    async fn ask(&self) -> Result<Standing> {
+        let Self { ctx, project, .. } = self;
+        reports::ask(ctx, &ctx.db.read(|tx| link_of(tx, project)).await?, project).boxed().await
+    }
+
+    async fn set_phase(&self, old: Phase, new: Phase) -> Result<()> {
+        let change = |site: &mut Site| match site.phase == old {
+            true => Ok(site.phase = new),
+            false => Err(mode_changed()),
+        };
+        self.ctx.db.write_idempotent(|tx| change_site(tx, &self.project, change)).await
+    }
+
+    fn warn(&self, text: impl Into<String>) {
+        Notes::new(&self.progress).add(text.into());
+    }
+}
+
+/// Closes a standby to further rounds, and returns the former state. The other site sees this before it is asked, so both
+/// cannot be promoted at once.
+fn begin_promotion(tx: &mut Tx<'_>, project: &str, at: Option<Timestamp>) -> Result<Option<Site>> {
+    let Some(before) = sites::get(tx, project)? else {
+        return lead_first(tx, project).map(|()| None);
+    };
+
+    change_site(tx, project, |site| {
+        site.phase = match site.phase {
+            Phase::Standby => Phase::Promoting(at),
+            Phase::Promoting(earlier) => Phase::Promoting(at.or(earlier)),
+            leading => leading,
+        };
+        Ok(Some(before))
+    })
+}
+
+/// Returns an error unless this standby has all data, and the other site runs nothing.
+fn require_handover(site: &Site, other: &Result<Standing>) -> Result<()> {
+    let other = other.as_ref().map_err(|error| Error::invalid(&error.message))?;
+    let has_all = other.has_handed_over && other.generation == site.generation
+        || site.has_handed_over && other.generation <= site.generation;
+
+    let text = match other.phase {
+        Phase::Promoting(_) => "The other site is being promoted",
+        Phase::Leader | Phase::Demoting(_) => {
+            "The other site still leads; see \"lxc project switchover\""
+        }
+        Phase::Standby if matches!(site.phase, Phase::Promoting(Some(_))) => {
+            "A forced promotion is unfinished"
+        }
+        Phase::Standby if has_all => return Ok(()),
+        Phase::Standby => "The other site has not sent its last changes",
+    };
+    Err(Error::invalid(text))
+}
+
+/// Makes this site the leader after a `generation`, with a replicator back. Returns warnings about the copies.
+fn lead(
+    tx: &mut Tx<'_>,
+    project: &str,
+    generation: u32,
+    at: Option<Timestamp>,
+    now: Timestamp,
+) -> Result<Vec<String>> {
+    let link = link_name(tx, project)?.unwrap_or_default();
+    change_site(tx, project, |site| {
+        if site.phase != Phase::Promoting(at) {
+            return Err(mode_changed());
+        }
+        let generation = generation.max(site.generation).saturating_add(1);
+        *site = Site { phase: Phase::Leader, generation, ..Site::default() };
+        Ok(())
+    })?;
+
+    let id = projects::id(tx, project)?;
+    let Overview { replicator, routes, .. } = sites::overview(tx, id)?;
+    sites::set_overview(tx, id, &Overview { routes, ..Overview::default() })?;
+    if let Some(ReplicatorsPost { name, description, mut config }) = replicator {
+        config.insert(CLUSTER.to_owned(), link);
+        let is_valid =
+            name.parse::<ReplicatorName>().is_ok() && validate_replicator(&config).is_ok();
+        if is_valid && replicators::of_project(tx, project)?.is_none() {
+            replicators::store(
+                tx,
+                id,
+                &Replicator { name, description, config, ..Replicator::default() },
+            )?;
+        }
+    }
+
+    let mut warnings = Vec::new();
+    for (volume, record) in recorded(tx, project)? {
+        let is_gone = record.is_deleted && at.is_none_or(|at| record.current < Some(at));
+        if is_gone {
+            warnings.push(format!(
+                "\"{}\" was deleted at the other site, and only its copy remains",
+                volume.name
+            ));
+        } else if record.current.is_none() && !record.has_unsent {
+            warnings.push(format!("\"{}\" has no complete copy", volume.name));
+        }
+        let must_start = record.is_running && !is_gone;
+        sites::set_record(tx, volume.id, &Record { since: now, must_start, ..Record::default() })?;
+    }
+    Ok(warnings)
+}
+
+/// Blocks all starts in a project that still has its `former` phase.
+fn begin_demotion(
+    tx: &mut Tx<'_>,
+    project: &str,
+    former: Option<Phase>,
+    attempt: TemporaryId,
+) -> Result<()> {
+    let site = sites::get(tx, project)?;
+    if site.as_ref().map(|site| site.phase) != former {
+        return Err(mode_changed());
+    }
+
+    let id = projects::id(tx, project)?;
+    sites::store(tx, id, &Site { phase: Phase::Demoting(attempt), ..site.unwrap_or_default() })
+}
+
+/// Makes the stopped project a standby that accepts the link of its replicator.
+fn stand_by(
+    tx: &mut Tx<'_>,
+    project: &str,
+    attempt: TemporaryId,
+    has_handed_over: bool,
+    now: Timestamp,
+) -> Result<()> {
+    let mut found = projects::find(tx, project)?;
+    found.config.extend(link_name(tx, project)?.map(|link| (REPLICA_CLUSTER.to_owned(), link)));
+    project_table::update(tx, &found)?;
+    change_site(tx, project, |site| {
+        if site.phase != Phase::Demoting(attempt) {
+            return Err(mode_changed());
+        }
+        *site = Site { generation: site.generation, has_handed_over, ..Site::default() };
+        Ok(())
+    })?;
+
+    let records = sites::records(tx, project)?;
+    let is_sent = |record: &Record| has_handed_over && record.handover == Some(attempt);
+    for row in unit::replicated_instances(tx, project)? {
+        if has_handed_over && !records.get(&row.id.volume()).is_some_and(is_sent) {
+            return Err(Error::conflict(format_args!(
+                "Instance \"{}\" was not in the last round",
+                row.name
+            )));
+        }
+    }
+
+    for (id, former) in records {
+        let current = is_sent(&former).then_some(now);
+        let (is_running, has_unsent) = (former.must_start, current.is_none());
+        let record = Record {
+            since: now,
+            current,
+            changed: current,
+            is_running,
+            has_unsent,
+            ..Record::default()
+        };
+        sites::set_record(tx, id, &record)?;
+    }
+    Ok(())
+}
+
+fn needs_force(reason: &Error, effect: &str) -> Error {
+    Error::invalid(format_args!("{}. To continue, use --force, {effect}", reason.message))
+}

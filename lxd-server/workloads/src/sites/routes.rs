@@ -1,0 +1,66 @@
+//! The routes of a project at its standby. They only appear with the promotion, because no certificate can be ordered for
+//! a name that still leads to the other site.
+
+use lxd_member::access::Caller;
+use lxd_member::context::Context;
+use lxd_member::db::Tx;
+use lxd_member::db::tables::sites::{self, Overview};
+use lxd_member::db::tables::{ingresses, routes as table};
+use lxd_member::error::{Error, Result};
+use lxd_member::operations::Progress;
+use lxd_resources::ingress::routes::Routes;
+use lxd_resources::model::edit::Edit;
+use lxd_resources::model::projects;
+use serde_json::json;
+use shared_api::ingress::{Route, RoutePut, RoutesPost};
+use shared_api::sites::HOSTS;
+use std::collections::BTreeSet;
+
+/// Gives a promoted project the routes that the former leader has reported, and names their hosts in the operation.
+pub(super) async fn publish(
+    ctx: &Context,
+    who: &Caller,
+    project: &str,
+    progress: &Progress,
+) -> Result<()> {
+    let id = ctx.db.read(|tx| projects::id(tx, project)).await?;
+    let reported = ctx.db.read(|tx| sites::overview(tx, id)).await?.routes;
+    let hosts = reported.iter().filter_map(|route| route.name.split('/').next());
+    progress.add_metadata(HOSTS, json!(BTreeSet::from_iter(hosts)));
+
+    let mut result = Ok(());
+    let mut missing = Vec::new();
+    for route in reported {
+        if let Err(error) = Box::pin(store(ctx, who, project, &route)).await {
+            result = result.and(Err(error.prefix(format_args!("Route \"{}\"", route.name))));
+            missing.push(route);
+        }
+    }
+
+    // A repeated promotion continues with the missing ones.
+    let rest = Overview { routes: missing, ..Overview::default() };
+    ctx.db.write_idempotent(|tx| sites::set_overview(tx, id, &rest)).await.and(result)
+}
+
+/// Returns the ingress of this site for a route of the other one: its namesake, or the only one.
+pub(super) fn ingress_for(tx: &mut Tx<'_>, route: &Route) -> Result<String> {
+    let all = Vec::from_iter(ingresses::list(tx)?.into_iter().map(|ingress| ingress.name));
+    let found = all.iter().find(|name| **name == route.ingress);
+
+    let missing =
+        || Error::not_found(format_args!("This site has no ingress \"{}\"", route.ingress));
+    found.or(all.first().filter(|_| all.len() == 1)).cloned().ok_or_else(missing)
+}
+
+async fn store(ctx: &Context, who: &Caller, project: &str, route: &Route) -> Result<()> {
+    let read = ctx.db.read(|tx| Ok((ingress_for(tx, route)?, table::of_project(tx, project)?)));
+    let (ingress, present) = read.await?;
+    let routes = Routes { who, project, ingress: &ingress };
+
+    let Route { name, description, backends, config, .. } = route.clone();
+    if present.iter().any(|own| own.route.name == name && own.route.ingress == ingress) {
+        let edit = Edit::Replace(RoutePut { description, backends, config });
+        return routes.update(ctx, &name, |_| Ok(()), edit).await;
+    }
+    routes.create(ctx, RoutesPost { name, description, backends, config }).await.map(drop)
+}
