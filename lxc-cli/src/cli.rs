@@ -7,7 +7,7 @@ use clap::{Arg, ArgAction, Args, CommandFactory, FromArgMatches, Parser, Subcomm
 use crate::commands::{
     alias, auth, backup, cluster, compose, config, file, image, info, ingress, instance, manpage,
     monitor, network, notification, operation, placement_group, profile, project, protect, query,
-    remote, storage, version, warning, webui,
+    remote, replicator, storage, version, warning, webui,
 };
 use crate::{manual, options};
 
@@ -92,6 +92,7 @@ commands! {
     "rebuild" => Rebuild(instance::rebuild::Arguments),
     "remote" => Remote(remote::Group),
     "rename" => Rename(instance::rename::Arguments),
+    "replicator" => Replicator(replicator::Group),
     "restart" => Restart(instance::restart::Arguments),
     "restore" => Restore(instance::restore::Arguments),
     "shell" => Shell(instance::exec::ShellArguments),

@@ -27,6 +27,7 @@ const CHAPTERS: &[(&str, &[&str])] = &[
     ("projects", &["project"]),
     ("protection", &["protect"]),
     ("rest-api", &["query"]),
+    ("sites", &["replicator"]),
     ("snapshots", &["export", "import", "restore", "snapshot"]),
     ("storage", &["storage"]),
 ];

@@ -25,6 +25,7 @@ pub(crate) mod project;
 pub(crate) mod protect;
 pub(crate) mod query;
 pub(crate) mod remote;
+pub(crate) mod replicator;
 mod resources;
 pub(crate) mod storage;
 mod tokens;
@@ -74,6 +75,7 @@ pub(crate) async fn run(ctx: &Context, command: Command) -> anyhow::Result<()> {
         Command::Query(arguments) => query::run(ctx, arguments).await,
         Command::Remote(group) => remote::run(ctx, group).await,
         Command::Rename(arguments) => instance::rename::run(ctx, arguments).await,
+        Command::Replicator(group) => replicator::run(ctx, group).await,
         Command::Restart(arguments) => instance::restart::run(ctx, arguments).await,
         Command::Rebuild(arguments) => instance::rebuild::run(ctx, arguments).await,
         Command::Restore(arguments) => instance::restore::run(ctx, arguments).await,

@@ -37,6 +37,7 @@ impl KeyedType {
         Some(match noun {
             "backup target" => Self::new(paths::BACKUP_TARGET, &[config::target::KEYS]),
             "cluster" => Self::new(paths::CLUSTER_MEMBER, &[config::member::KEYS]),
+            "cluster link" => Self::new(paths::CLUSTER_LINK, &[config::sites::LINK_KEYS]),
             "config" | "copy" | "import" | "init" | "launch" | "move" => {
                 Self::new(paths::INSTANCE, &[config::instance::KEYS])
             }
@@ -65,6 +66,7 @@ impl KeyedType {
                 path: paths::PROTECTION_POLICY,
                 keys: config::protect::policy_keys().copied().collect(),
             },
+            "replicator" => Self::new(paths::REPLICATOR, &[config::sites::REPLICATOR_KEYS]),
             "storage" => Self::new(paths::STORAGE_POOL, config::pool::ALL),
             "storage volume" => Self::new(paths::STORAGE_VOLUME, &[config::volume::KEYS]),
             _ => return None,
@@ -232,6 +234,7 @@ fn keys_of_type(wanted: &str) -> Vec<Key> {
 fn kind_of_value(key: &str) -> Kind {
     match key {
         config::notification::PROJECTS => named(paths::PROJECTS),
+        config::sites::CLUSTER | config::sites::REPLICA_CLUSTER => named(paths::CLUSTER_LINKS),
         config::placement::GROUP => named(paths::PLACEMENT_GROUPS),
         config::protect::POLICY => named(paths::PROTECTION_POLICIES),
         config::protect::TARGET => named(paths::BACKUP_TARGETS),

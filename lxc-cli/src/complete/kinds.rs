@@ -210,6 +210,7 @@ const RULES: &[(&str, &str, Kind)] = &[
     ("", "instance/path", Kind::InstanceFile),
     ("", "key", Kind::Key),
     ("", "key=value", Kind::Pair),
+    ("", "link", named(paths::CLUSTER_LINKS)),
     ("", "link-target", Kind::Path),
     ("", "member", MEMBER),
     ("", "member:key=value", Kind::MemberPair),
@@ -226,6 +227,7 @@ const RULES: &[(&str, &str, Kind)] = &[
     ("", "project", named(paths::PROJECTS)),
     ("", "remote", Kind::Remote),
     ("", "remote:", Kind::Server),
+    ("", "replicator", named(paths::REPLICATORS)),
     ("", "warning", list(paths::WARNINGS, "uuid")),
     ("", "zone", named(paths::NETWORK_ZONES)),
 ];

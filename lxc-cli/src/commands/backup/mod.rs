@@ -10,7 +10,7 @@ mod restore;
 mod selection;
 mod targets;
 mod test;
-mod time;
+pub(super) mod time;
 
 use clap::{Args, Subcommand};
 use shared_api::size::Size;

@@ -14,12 +14,12 @@ const FORMS: [(&str, SignedDuration); 3] = [
 const NANOSECOND: SignedDuration = SignedDuration::from_nanos(1);
 
 /// Returns a time as lists show it.
-pub(super) fn show(time: Timestamp) -> String {
+pub(crate) fn show(time: Timestamp) -> String {
     time.strftime("%Y/%m/%d %H:%M:%S UTC").to_string()
 }
 
 /// Returns the last moment of the day, minute or second that a text names.
-pub(super) fn parse(text: &str) -> anyhow::Result<Timestamp> {
+pub(crate) fn parse(text: &str) -> anyhow::Result<Timestamp> {
     let text = text.trim();
     let end = match text.strip_suffix("UTC") {
         Some(text) => end_in_zone(text.trim_end(), &TimeZone::UTC),

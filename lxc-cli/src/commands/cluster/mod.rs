@@ -13,6 +13,7 @@ mod get;
 mod group;
 mod history;
 mod info;
+mod link;
 mod list;
 mod list_tokens;
 mod maintain;
@@ -66,6 +67,7 @@ enum Verb {
     Group(group::Group),
     History(history::Arguments),
     Info(info::Arguments),
+    Link(link::Group),
     List(list::Arguments),
     /// List all active cluster member join tokens
     ListTokens(list_tokens::Arguments),
@@ -102,6 +104,7 @@ pub(crate) async fn run(ctx: &Context, group: Group) -> anyhow::Result<()> {
         Verb::Group(group) => group::run(ctx, group).await,
         Verb::History(arguments) => history::run(ctx, arguments).await,
         Verb::Info(arguments) => info::run(ctx, arguments).await,
+        Verb::Link(group) => link::run(ctx, group).await,
         Verb::List(arguments) => list::run(ctx, arguments).await,
         Verb::ListTokens(arguments) => list_tokens::run(ctx, arguments).await,
         Verb::Maintain(arguments) => maintain::run(ctx, arguments).await,

@@ -6,6 +6,8 @@ mod get_current;
 mod info;
 mod list;
 mod rename;
+mod replica_mode;
+pub(super) mod replica_status;
 mod switch;
 
 use std::io;
@@ -40,6 +42,9 @@ enum Verb {
     #[command(visible_alias = "ls")]
     List(list::Arguments),
     Rename(rename::Arguments),
+    #[command(flatten)]
+    ReplicaMode(replica_mode::Verb),
+    ReplicaStatus(replica_status::Arguments),
     Show(configured::show::Arguments<Project>),
     Switch(switch::Arguments),
 }
@@ -53,6 +58,8 @@ pub(crate) async fn run(ctx: &Context, group: Group) -> anyhow::Result<()> {
         Verb::Info(arguments) => info::run(ctx, arguments).await,
         Verb::List(arguments) => list::run(ctx, arguments).await,
         Verb::Rename(arguments) => rename::run(ctx, arguments).await,
+        Verb::ReplicaMode(verb) => replica_mode::run(ctx, verb).await,
+        Verb::ReplicaStatus(arguments) => replica_status::run(ctx, arguments).await,
         Verb::Show(arguments) => configured::show::run(ctx, arguments).await,
         Verb::Switch(arguments) => switch::run(ctx, arguments).await,
     }
