@@ -62,7 +62,7 @@ enum Verb {
     Run {
         #[command(flatten)]
         named: Named,
-        /// Rejected, because a demoted site gets its data back by itself
+        /// Rejected, because a demoted site gets its data back automatically
         #[arg(long, hide = true)]
         restore: bool,
     },

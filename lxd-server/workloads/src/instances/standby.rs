@@ -52,6 +52,12 @@ pub(super) async fn may_start(ctx: &Context, row: &Instance) -> Result<bool> {
     Ok(allowed.is_ok() && !site.is_superseded())
 }
 
+/// Returns whether the project of an instance is on its way to the other site.
+pub(super) async fn is_demoting(ctx: &Context, row: &Instance) -> Result<bool> {
+    let site = ctx.db.read_local(|tx| sites::get(tx, &row.project)).await?;
+    Ok(site.is_some_and(|site| matches!(site.phase, Phase::Demoting(_))))
+}
+
 /// Remembers the generation with which the other site leads a project. Unlike the database, this needs no quorum.
 pub(crate) fn hear_rival(ctx: &Context, project: &str, generation: Option<u32>) {
     let mut rivals = super::shared::state(ctx).rivals.lock();

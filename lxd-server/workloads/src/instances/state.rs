@@ -318,6 +318,10 @@ pub async fn admit_unattended(ctx: &Context, id: InstanceId) -> Result<bool> {
     if ctx.runtime.is_running(id) {
         return Ok(true);
     }
+    // The demotion has yet to learn that the instance ran.
+    if standby::is_demoting(ctx, &found.row).await? {
+        return Ok(false);
+    }
     if !start_protection::is_on(&found.config) && standby::may_start(ctx, &found.row).await? {
         return Ok(!Box::pin(dependencies::must_wait(ctx, &found)).await?);
     }

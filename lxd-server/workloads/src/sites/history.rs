@@ -251,7 +251,9 @@ async fn take(
     let stored = ctx.db.write_idempotent(|tx| {
         for (volume, id) in volumes.iter().zip(ids.clone()) {
             let saved = settings(tx, volume, volumes, &name)?;
-            let (name, created, expires) = (name.clone(), now.to_string(), String::new());
+            let name = name.clone();
+            let created = now.to_string();
+            let expires = String::new();
             table::insert_on(
                 tx,
                 &Snapshot { id, volume: volume.id, name, created, expires, saved },

@@ -1,4 +1,4 @@
-//! Promotions and demotions. Each can be repeated after an interruption, and only changes the mode of its own site.
+//! Promotions and demotions. Each can be repeated after an interruption, and only changes the mode of one site.
 //!
 //! A demotion blocks all starts and stops the instances before its last round. A promotion without force only follows such
 //! a demotion, so no acknowledged write is lost, and no instance runs at both sites.
@@ -18,7 +18,7 @@ use lxd_member::context::Context;
 use lxd_member::db::Tx;
 use lxd_member::db::tables::sites::{self, Overview, Phase, Record, Site};
 use lxd_member::db::tables::{preceding, projects as project_table, replicators};
-use lxd_member::error::{Error, Result};
+use lxd_member::error::{Error, ErrorContext, Result};
 use lxd_member::operations::{Notes, Progress};
 use lxd_resources::model::projects;
 use shared_api::config::sites::{CLUSTER, REPLICA_CLUSTER, validate_replicator};
@@ -26,6 +26,11 @@ use shared_api::name::ReplicatorName;
 use shared_api::operations::Operation;
 use shared_api::paths;
 use shared_api::sites::{LEADER, ProjectStatePut, Replicator, ReplicatorsPost, STANDBY};
+use std::time::Duration;
+use tokio::time::timeout;
+
+/// The time for which a forced promotion waits for the other site, which is probably gone.
+const FORCED_WAIT: Duration = Duration::from_secs(3);
 
 /// A change of the replica mode of a project.
 struct Change {
@@ -61,7 +66,9 @@ pub async fn change(
     let checked = ctx.db.read(|tx| preceding::require_gone(tx).and(find_separate(tx, project)));
     checked.await?;
 
-    let (own, who, project) = (ctx.clone(), who.clone(), project.to_owned());
+    let own = ctx.clone();
+    let who = who.clone();
+    let project = project.to_owned();
     ctx.operations.spawn(task(description, &project), move |progress| async move {
         let change = Change { ctx: own, who, project, is_forced, progress };
         let event = match mode.as_str() {
@@ -152,6 +159,14 @@ impl Change {
             return Err(needs_force(&reason, "which gives up its changes"));
         }
 
+        // This records the instances that a crash has ended during the demotion.
+        if site.phase != Phase::Leader
+            && let Err(error) = steps::take(ctx, project, Step::Stop).await
+            && !steps::is_outage(&error)
+        {
+            return Err(error);
+        }
+
         let change = |present: &mut Site| {
             if present.phase != site.phase {
                 return Err(mode_changed());
@@ -175,7 +190,7 @@ impl Change {
             None => self.require_unused().await.map(|()| false)?,
         };
 
-        // Most changes travel while the instances still run.
+        // This round shortens the last one, during which the instances do not run.
         let former = site.map(|site| site.phase);
         if hands_over && former == Some(Phase::Leader) {
             steps::take(ctx, project, Step::Send(Occasion::Requested)).await?;
@@ -274,7 +289,12 @@ impl Change {
 
     async fn ask(&self) -> Result<Standing> {
         let Self { ctx, project, .. } = self;
-        reports::ask(ctx, &ctx.db.read(|tx| link_of(tx, project)).await?, project).boxed().await
+        let link = ctx.db.read(|tx| link_of(tx, project)).await?;
+        let asked = reports::ask(ctx, &link, project).boxed();
+        if !self.is_forced {
+            return asked.await;
+        }
+        timeout(FORCED_WAIT, asked).await.context("ask the other site")?
     }
 
     async fn set_phase(&self, old: Phase, new: Phase) -> Result<()> {
@@ -426,7 +446,8 @@ fn stand_by(
 
     for (id, former) in records {
         let current = is_sent(&former).then_some(now);
-        let (is_running, has_unsent) = (former.must_start, current.is_none());
+        let is_running = former.must_start;
+        let has_unsent = current.is_none();
         let record = Record {
             since: now,
             current,

@@ -11,6 +11,7 @@ use lxd_member::db::tables::volumes::{self as table, Volume};
 use lxd_member::error::{Error, Result};
 use serde::{Deserialize, Serialize};
 use shared_api::config::sites::keep_site_keys;
+use shared_api::config::volume::TUNING;
 use shared_api::config::{Devices, Map, device};
 use shared_api::instances::InstancesPost;
 use shared_api::volumes::{REPLACES, VolumesPost};
@@ -89,7 +90,7 @@ impl Contents {
 pub(super) fn portable(mut config: Map) -> Map {
     volumes::forget_storage(&mut config);
     keep_site_keys(&mut config, &Map::new());
-    config.retain(|key, _| key != REPLACES && !key.starts_with("zfs.") && !key.starts_with("lvm."));
+    config.retain(|key, _| key != REPLACES && TUNING.iter().all(|tuning| tuning.name != key));
     config
 }
 

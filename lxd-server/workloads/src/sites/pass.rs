@@ -193,7 +193,8 @@ impl Pass<'_> {
         let all = unchanged.iter().map(confirmation).collect();
         let accepted = Box::pin(reports::send(ctx, link, project, all, checked)).await?;
 
-        let (mut current, mut stale) = (Vec::new(), Vec::new());
+        let mut current = Vec::new();
+        let mut stale = Vec::new();
         for (claimed, is_accepted) in unchanged.into_iter().zip(accepted) {
             if is_accepted { current.push(claimed.unit) } else { stale.push(claimed) }
         }

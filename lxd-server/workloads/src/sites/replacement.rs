@@ -171,7 +171,8 @@ impl ReplaceCopies {
             let is_running =
                 self.instances.iter().any(|own| own.id.volume() == *id && own.is_running);
             sites::change_record(tx, *id, |record| {
-                let (point, current) = (Some(point), Some(current));
+                let point = Some(point);
+                let current = Some(current);
                 let since = record.since;
                 *record = Record {
                     since,

@@ -136,7 +136,8 @@ pub async fn run(
         return Err(Error::invalid("Only the replicator of the leader can run"));
     }
 
-    let (own, project) = (ctx.clone(), project.to_owned());
+    let own = ctx.clone();
+    let project = project.to_owned();
     ctx.operations.spawn(task("Running replicator", &project), move |_| async move {
         Box::pin(steps::take(&own, &project, Step::Send(Occasion::Requested))).await.map(drop)
     })

@@ -3,7 +3,7 @@
 use super::calls::{self, Call};
 use super::unit::{self, name};
 use super::{change_site, find_separate, links};
-use crate::data::link::malformed;
+use crate::data::link::{foreign_error, malformed};
 use crate::instances::standby::hear_rival;
 use base::id::PointId;
 use base::{clock, limits};
@@ -20,7 +20,7 @@ use lxd_member::error::{Error, Result};
 use serde::{Deserialize, Serialize};
 use shared_api::config::device::get;
 use shared_api::config::sites::{CLUSTER, REPLICA_CLUSTER};
-use shared_api::sites::{LEADER, ReplicatorsPost};
+use shared_api::sites::{Drill, LEADER, ReplicatorsPost};
 use std::time::Duration;
 use tokio::time::timeout;
 
@@ -55,6 +55,9 @@ pub(super) struct Receipt {
     standing: Standing,
     /// For each confirmation, whether the standby has its point.
     accepted: Vec<bool>,
+    /// The first reason for which a promotion could not add a route.
+    obstacle: Option<String>,
+    last_drill: Option<Drill>,
 }
 
 impl Standing {
@@ -80,6 +83,19 @@ impl Standing {
             _ => "The former leader has not been demoted; run \"lxc project demote-replica\" there",
         };
         Err(Error::invalid(text))
+    }
+}
+
+impl Receipt {
+    /// Gives the leader the findings of its standby.
+    fn record(&self, site: &mut Site) {
+        let foreign =
+            |text: &str| if text.is_empty() { String::new() } else { foreign_error(text).message };
+        site.error = foreign(self.obstacle.as_deref().unwrap_or_default());
+        site.last_drill = self
+            .last_drill
+            .as_ref()
+            .map(|drill| Drill { date: drill.date, error: foreign(&drill.error) });
     }
 }
 
@@ -121,21 +137,27 @@ pub(super) async fn send(
     let rival = receipt.as_ref().ok().map(|receipt| receipt.standing.rival_of(generation));
     rival.into_iter().for_each(|rival| hear_rival(ctx, project, rival));
 
-    let accepted = receipt.and_then(|Receipt { standing, accepted }| {
-        standing.require_standby(generation)?;
-        if accepted.len() == report.unchanged.len() { Ok(accepted) } else { Err(malformed()) }
+    let receipt = receipt.and_then(|receipt| {
+        receipt.standing.require_standby(generation)?;
+        if receipt.accepted.len() == report.unchanged.len() {
+            Ok(receipt)
+        } else {
+            Err(malformed())
+        }
     });
-    let error = accepted.as_ref().err().map(|error| error.message.clone()).unwrap_or_default();
     let record = |site: &mut Site| {
         if site.generation == generation && site.phase.mode() == LEADER {
             site.rival = rival.unwrap_or(site.rival);
             site.reported = Some(checked).max(site.reported);
-            site.error.clone_from(&error);
+            match &receipt {
+                Ok(receipt) => receipt.record(site),
+                Err(error) => site.error.clone_from(&error.message),
+            }
         }
         Ok(())
     };
     ctx.db.write_idempotent(|tx| change_site(tx, project, record)).await?;
-    accepted
+    receipt.map(|receipt| receipt.accepted)
 }
 
 /// Returns the standing of this site for the other end of a link.
@@ -169,7 +191,13 @@ pub(super) async fn take(
         if site.reported == Some(now) {
             sites::set_overview(tx, found.id, &report.overview)?;
         }
-        Ok(Receipt { standing: Standing::of(&site), accepted })
+        let obstacle = super::routes::obstacles(tx, &report.overview.routes).into_iter().next();
+        Ok(Receipt {
+            standing: Standing::of(&site),
+            accepted,
+            obstacle,
+            last_drill: site.last_drill,
+        })
     });
     write.await
 }

@@ -42,13 +42,21 @@ pub(super) async fn publish(
     ctx.db.write_idempotent(|tx| sites::set_overview(tx, id, &rest)).await.and(result)
 }
 
+/// Returns the reasons for which this site could not add some routes of the other one.
+pub(super) fn obstacles(tx: &mut Tx<'_>, routes: &[Route]) -> Vec<String> {
+    let obstacle = |route: &Route| {
+        Some(format!("Route \"{}\": {}", route.name, ingress_for(tx, route).err()?.message))
+    };
+    routes.iter().filter_map(obstacle).collect()
+}
+
 /// Returns the ingress of this site for a route of the other one: its namesake, or the only one.
-pub(super) fn ingress_for(tx: &mut Tx<'_>, route: &Route) -> Result<String> {
+fn ingress_for(tx: &mut Tx<'_>, route: &Route) -> Result<String> {
     let all = Vec::from_iter(ingresses::list(tx)?.into_iter().map(|ingress| ingress.name));
     let found = all.iter().find(|name| **name == route.ingress);
 
     let missing =
-        || Error::not_found(format_args!("This site has no ingress \"{}\"", route.ingress));
+        || Error::not_found(format_args!("The second site has no ingress \"{}\"", route.ingress));
     found.or(all.first().filter(|_| all.len() == 1)).cloned().ok_or_else(missing)
 }
 

@@ -52,7 +52,8 @@ impl Task<Context> for Passes {
             }
         }
 
-        let (date, now) = (clock::now(), Instant::now());
+        let date = clock::now();
+        let now = Instant::now();
         for (project, timing) in led {
             let new = Progress { timing, date, next: now };
             let progress = self.projects.entry(project.clone()).or_insert(new);

@@ -144,7 +144,8 @@ impl Sender<'_> {
         let retry_at = Instant::now() + begun.elapsed().min(RETRY_MAX);
         let mut kept = Ok(());
         for base in bases {
-            let (point, contents) = (Some(offer.point), Some(Arc::clone(contents)));
+            let point = Some(offer.point);
+            let contents = Some(Arc::clone(contents));
             let next = match sent {
                 Ok(_) => Base { point, contents, ..base },
                 Err(_) => Base { retry_at, ..base },

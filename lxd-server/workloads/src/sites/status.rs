@@ -1,7 +1,7 @@
 //! The state of a replication. Each site derives it from its own database and clock, so the standby notices a silence.
 
 use super::reports::{link_name, recorded};
-use super::routes::ingress_for;
+use super::routes;
 use super::unit::{self, name};
 use base::clock;
 use jiff::Timestamp;
@@ -124,14 +124,9 @@ fn obstacles(tx: &mut Tx<'_>, overview: &Overview, present: &[Name], leads: bool
     for name in overview.names.iter().filter(|name| !present.contains(name)) {
         all.push(format!("{} has no copy yet", unjudged(name).label()));
     }
-    for route in &overview.routes {
-        match ingress_for(tx, route) {
-            Err(error) => all.push(format!("Route \"{}\": {}", route.name, error.message)),
-            Ok(_) if leads => {
-                all.push(format!("Route \"{}\" is missing; repeat the promotion", route.name))
-            }
-            Ok(_) => {}
-        }
+    all.extend(routes::obstacles(tx, &overview.routes));
+    for route in overview.routes.iter().filter(|_| leads) {
+        all.push(format!("Route \"{}\" is missing; repeat the promotion", route.name));
     }
     all
 }

@@ -1,4 +1,4 @@
-//! The steps of a change of the replica mode that each member takes for its own instances and volumes.
+//! The steps of a change of the replica mode that each member takes for its instances and volumes.
 
 use super::pass::{self, Occasion};
 use super::unit::{self, Unit};

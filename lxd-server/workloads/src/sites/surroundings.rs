@@ -20,12 +20,13 @@ use lxd_resources::model::projects::{self, Place};
 use lxd_resources::networks::{Networks, acls};
 use serde::{Deserialize, Serialize};
 use shared_api::config::device::{self, get};
+use shared_api::config::network::DEFAULT_TYPE;
 use shared_api::config::restrictions::{CheckedObject, Former};
 use shared_api::config::sites::keep_site_keys;
 use shared_api::config::{Devices, Map, ovn, placement, stack};
 use shared_api::name::NetworkName;
 use shared_api::networks::{NetworkAclPut, NetworkAclsPost, NetworksPost};
-use shared_api::placement::{PlacementGroupPut, PlacementGroupsPost};
+use shared_api::placement::{PlacementGroup, PlacementGroupPut, PlacementGroupsPost};
 use shared_api::profiles::{ProfilePut, ProfilesPost};
 use std::collections::BTreeSet;
 
@@ -64,7 +65,7 @@ impl Surroundings {
         for mut group in group_table::list(tx, Some(project))? {
             group.config.retain(|key, _| ![stack::LOCK, stack::PROGRESS].contains(&key.as_str()));
             if groups.contains(group.name.as_str()) {
-                let (name, description, config) = (group.name, group.description, group.config);
+                let PlacementGroup { name, description, config, .. } = group;
                 all.groups.push(PlacementGroupsPost { name, description, config });
             }
         }
@@ -178,7 +179,7 @@ async fn create_network(
     let NetworksPost { description, kind, mut config, .. } = offered.clone();
     config.retain(|key, _| !key.starts_with("volatile.") && key != ovn::HWADDR);
     if scope.is_default() {
-        if kind != "bridge" {
+        if kind != DEFAULT_TYPE {
             return Err(Error::invalid(format_args!("The standby lacks the network \"{key}\"")));
         }
         config.retain(|key, _| BRIDGE_KEYS.contains(&key.as_str()) || key.starts_with("user."));
