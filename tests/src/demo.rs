@@ -28,11 +28,13 @@ use crate::{
     ovn::{self, Parent},
     program, rack,
     registry::{Access, Registry, Server},
-    relay,
+    relay, sites,
     wait::wait_until,
 };
 
 const MEMBERS: u8 = 3;
+/// The number of the host that [`add_site`] creates.
+const SITE: u8 = 5;
 
 /// The variable with a folder that the members serve instead of their console.
 const CONSOLE: &str = "LXD_UI";
@@ -140,7 +142,7 @@ pub fn login_link(folder: &Path) -> Result<String> {
     let relay = state.relay.context("this demo has no web console; start it again")?;
 
     // The relay prefers the same member. Without a quorum, no other would accept the link.
-    let member = state.entries[1..].iter().find(|entry| entry.is_running());
+    let member = state.cluster().find(|entry| entry.is_running());
     let member = member.context("all hosts are powered off")?;
     let link = state.host(folder, member).lxc(&["webui"])?;
 
@@ -185,7 +187,7 @@ pub fn add_ovn(folder: &Path) -> Result<()> {
     let _lock = lock(folder)?;
     let mut state = State::running(folder)?;
     ensure!(!state.has_ovn, "the demo already has OVN");
-    let members = state.entries[1..].iter().map(|entry| host(folder, &entry.name));
+    let members = state.cluster().map(|entry| host(folder, &entry.name));
     let members = members.collect::<Result<Vec<_>>>()?;
     let switch = Namespace::existing(state.entries[0].init);
     ovn::prepare_switch(&switch, folder)?;
@@ -196,6 +198,21 @@ pub fn add_ovn(folder: &Path) -> Result<()> {
     ovn::create_uplink(&members, if is_ours { Parent::Interface } else { Parent::SwitchBridge })?;
     let uplink = format!("network={}", ovn::UPLINK);
     members[0].lxc(&["network", "create", OVN_NETWORK, "--type=ovn", &uplink]).map(drop)
+}
+
+/// Adds a host with a separate cluster. The clients of all hosts then know the two as `a` and `b`.
+pub fn add_site(folder: &Path) -> Result<()> {
+    let _lock = lock(folder)?;
+    let mut state = State::running(folder)?;
+    ensure!(state.entries.len() <= usize::from(MEMBERS) + 1, "the demo already has a second site");
+    let members = state.cluster().map(|entry| host(folder, &entry.name));
+    let members = members.collect::<Result<Vec<_>>>()?;
+
+    let second = state.boot(folder, &Namespace::existing(state.entries[0].init), SITE)?;
+    Daemon::start_ready(&second)?;
+    cluster::bootstrap(&second)?;
+    let mut clients = members.iter().chain([&second]);
+    clients.try_for_each(|client| sites::add_remotes(client, &members[0], &second))
 }
 
 /// Returns a running host by name.
@@ -321,6 +338,11 @@ impl State {
         self.entries.first().is_some_and(Entry::is_running)
     }
 
+    /// Returns the hosts of the first site.
+    fn cluster(&self) -> impl Iterator<Item = &Entry> {
+        self.entries.iter().skip(1).take(MEMBERS.into())
+    }
+
     fn member(&self, name: &str) -> Result<&Entry> {
         let members = &self.entries[1..];
         members.iter().find(|entry| entry.name == name).with_context(|| {
@@ -347,7 +369,7 @@ impl State {
         if self.flavour == Flavour::Ours {
             Registry::in_folder(folder, Access::Public).add_remote(&host, "hub")?;
         }
-        if self.has_ovn {
+        if self.has_ovn && number != SITE {
             ovn::start_host(switch, &host)?;
         }
         Ok(host)

@@ -30,6 +30,7 @@ pub mod reach;
 pub mod registry;
 mod relay;
 pub mod releases;
+pub mod sites;
 pub mod tasks;
 pub mod terminal;
 pub mod wait;

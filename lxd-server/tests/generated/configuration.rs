@@ -6,7 +6,7 @@ use std::{fmt::Write, fs};
 use shared_api::config::{Key, Scope, Type, Usage};
 use shared_api::config::{
     effect, forward, ingress, load_balancer, network, notification, placement, pool, project,
-    restrictions, route, server, target, volume, zone,
+    restrictions, route, server, sites, target, volume, zone,
 };
 
 use crate::render::is_update;
@@ -62,6 +62,8 @@ fn sections() -> Vec<Section> {
         Section::new("Ingresses", "Set them with `lxc ingress set NAME KEY=VALUE`. An unset `acme.*` key has the server's value. See [Ingress](ingress.md).", ingress::KEYS),
         Section::new("Routes", "Set them with `lxc ingress route set INGRESS ROUTE KEY=VALUE`.", route::KEYS),
         Section::new("Placement groups", "Set them with `lxc placement-group set NAME KEY=VALUE`. See [Placement groups](placement.md#keep-instances-apart).", placement::KEYS),
+        Section::new("Cluster links", "Set them with `lxc cluster link set NAME KEY=VALUE`.", sites::LINK_KEYS),
+        Section::new("Replicators", "Set them with `lxc replicator set NAME KEY=VALUE`. See [A second site](sites.md).", sites::REPLICATOR_KEYS),
         Section::new("Projects", "Set them with `lxc project set NAME KEY=VALUE`.", project::KEYS),
         Section::new(
             "Restrictions of projects",

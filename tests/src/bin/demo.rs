@@ -70,6 +70,8 @@ enum Action {
     },
     /// Start OVN on the hosts, and create an uplink and an OVN network
     Ovn,
+    /// Add the host node5 as a second site
+    Site,
     /// Serve images to the hosts, as a process of their switch
     #[command(hide = true)]
     ServeImages,
@@ -124,6 +126,11 @@ fn main() -> Result<ExitCode> {
             Ok(ExitCode::SUCCESS)
         }
         Action::Ovn => add_ovn(&folder).map(|()| ExitCode::SUCCESS),
+        Action::Site => {
+            demo::add_site(&folder)?;
+            println!("The remotes a: and b: are the cluster and node5. Try man/guide/sites.md.");
+            Ok(ExitCode::SUCCESS)
+        }
         Action::ServeRelay => demo::run_relay().map(|()| ExitCode::SUCCESS),
         Action::ServeImages => {
             let folder = folder.join("images");
@@ -159,6 +166,7 @@ fn up(folder: &Path, flavour: Flavour) -> Result<()> {
          ./tests/demo image nginx    # adds the OCI image hub:nginx; also postgres\n\
          ./tests/demo exec node1 lxc ingress create public 10.0.0.50 acme.agree_tos=true    # with the demo's own CA\n\
          ./tests/demo ovn    # adds an OVN network\n\
+         ./tests/demo site    # adds a second site\n\
          ./tests/demo exec node1 lxc backup target add offsite {backups}\n\
          ./tests/demo down\n\n\
          Databases and logs are in {}. All hosts share {backups}, which remains for the next demo.",

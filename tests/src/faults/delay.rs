@@ -41,13 +41,14 @@ const ACCEPT: u32 = 1;
 
 /// Delays the packets of a host until it is ended or dropped.
 #[derive(Debug)]
-pub(super) struct Delay {
+pub struct Delay {
     stop: Arc<AtomicBool>,
     thread: Option<JoinHandle<()>>,
 }
 
 impl Delay {
-    pub(super) fn begin(host: &Host, delay: Duration) -> Result<Self> {
+    /// Delays each packet that the host sends to the switch.
+    pub fn begin(host: &Host, delay: Duration) -> Result<Self> {
         let queue = host.namespace().enter_network(open)?;
         host.sh("iptables -A OUTPUT -o eth0 -j NFQUEUE --queue-num 0")?;
         let stop = Arc::new(AtomicBool::new(false));

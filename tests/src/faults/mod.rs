@@ -1,7 +1,7 @@
 //! The fault matrix: faults injected into clusters under load, and the guarantees that must hold.
 
 mod cell;
-mod delay;
+pub mod delay;
 mod growth;
 mod host;
 mod matrix;

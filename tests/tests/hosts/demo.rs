@@ -34,6 +34,9 @@ fn the_demo_starts_and_stops() -> Result<()> {
         demo(folder, &["exec", "node3", "sh", "-c", "lxc exec web -- ping -c 1 -W 1 db"]).ok()
     })?;
     demo(folder, &["exec", "node2", "lxc", "launch", "hub:busybox", "app", "--target", "node2"])?;
+    demo(folder, &["site"])?;
+    let second = demo(folder, &["exec", "node2", "lxc", "cluster", "list", "b:"])?;
+    ensure!(second.contains("node5") && !second.contains("node1"), "{second}");
     demo(folder, &["power-off", "node1"])?;
     refused(demo(folder, &["exec", "node1", "true"]), "node1 is powered off")?;
     ensure!(

@@ -100,6 +100,7 @@ mod restrictions;
 mod reverse_proxies;
 mod selftest;
 mod shared_paths;
+mod sites;
 mod tenant_limits;
 mod terraform;
 mod tunnel_probes;

@@ -287,6 +287,28 @@
 /1.0/cluster/keys:
   post:
     summary: Rotate the keys of the cluster
+/1.0/cluster/links:
+  get:
+    summary: List cluster links
+    lists: sites::ClusterLink
+  post:
+    summary: Create a cluster link
+    description: Without `trust_token`, the response has the fields of the token for the other site.
+    returns: ["Secret<sites::LinkToken>", Created]
+/1.0/cluster/links/{name}:
+  get:
+    summary: Get a cluster link
+  put:
+    summary: Replace the settings of a cluster link
+  patch:
+    summary: Change some settings of a cluster link
+  post:
+    summary: Rename a cluster link
+  delete:
+    summary: Delete a cluster link
+/1.0/cluster/links/{name}/state:
+  get:
+    summary: List the members at the other end of a link
 /1.0/cluster/members:
   get:
     summary: List members
@@ -883,9 +905,14 @@
     summary: Rename a project
   delete:
     summary: Delete a project
+/1.0/projects/{name}/drill:
+  post:
+    summary: Test the copies of a standby project
 /1.0/projects/{name}/state:
   get:
-    summary: Get the usage and limits of a project
+    summary: Get the usage, the limits and the replication of a project
+  put:
+    summary: Promote or demote a project, or end its replication
 
 /1.0/protection:
   get:
@@ -931,6 +958,29 @@
   post:
     summary: Suspend automatic failovers
     description: The protection status then has `suspended_until` (extension `failover_time`).
+
+/1.0/replicators:
+  get:
+    summary: List replicators
+    lists: sites::Replicator
+  post:
+    summary: Create a replicator
+/1.0/replicators/{name}:
+  get:
+    summary: Get a replicator
+  put:
+    summary: Replace the settings of a replicator
+  patch:
+    summary: Change some settings of a replicator
+  post:
+    summary: Rename a replicator
+  delete:
+    summary: Delete a replicator
+/1.0/replicators/{name}/state:
+  get:
+    summary: Get the result of a replicator's last run
+  put:
+    summary: Run a replicator
 
 /1.0/resources:
   get:

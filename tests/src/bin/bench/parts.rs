@@ -36,6 +36,7 @@ pub(crate) const ONCE: &[Part] = &[
     without_lxd("protected containers", crate::failover::run),
     without_lxd("floating address", crate::floating::run),
     without_lxd("rounds of replicas", crate::replication::run),
+    without_lxd("second site", crate::sites::run),
     without_lxd("changes of an ingress", crate::ingress::events::planned),
     without_lxd("updates without data", crate::ingress::updates::without_data),
     without_lxd("updates and moves with data", crate::ingress::updates::with_data),

@@ -49,6 +49,16 @@ fn instances_that_stay_together() -> Result<()> {
 }
 
 #[test]
+fn sites() -> Result<()> {
+    let mut rack = rack("sites", 2)?;
+    rack.hosts.iter_mut().try_for_each(Host::separate_cgroups)?;
+    let _daemons = start_daemons(&rack)?;
+    rack.hosts.iter().try_for_each(cluster::bootstrap)?;
+    tests::sites::add_remotes(&rack.hosts[0], &rack.hosts[0], &rack.hosts[1])?;
+    run(rack, Page::named("sites")?)
+}
+
+#[test]
 fn production() -> Result<()> {
     let mut rack = rack("production", 3)?;
     rack.hosts.iter_mut().try_for_each(Host::separate_cgroups)?;

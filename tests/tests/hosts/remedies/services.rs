@@ -51,6 +51,17 @@ pub(super) fn failed_backup(scene: &mut Scene) -> Result<()> {
     problem.wait_gone(scene)
 }
 
+pub(super) fn failed_replication(scene: &mut Scene) -> Result<()> {
+    scene.sh("lxc cluster link create far; lxc project create shop
+        lxc replicator create dr cluster=far --project shop; lxc cluster link delete far")?;
+
+    let mut problem = find(scene, Doctor, "replication-failing", "shop")?;
+    problem.shows(scene, "lxc project replica-status", "does not exist")?;
+
+    scene.sh("lxc project clear-replica shop; lxc project delete shop")?;
+    problem.wait_gone(scene)
+}
+
 pub(super) fn failed_backup_of_database(scene: &mut Scene) -> Result<()> {
     add_missing_target(scene, "near")?;
     scene.sh("lxc backup target set near database.schedule=@yearly")?;

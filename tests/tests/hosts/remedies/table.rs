@@ -63,6 +63,7 @@ pub(super) const SERVICES: Group = Group {
         Case(&["backup-missing"], services::no_backups),
         Case(&["backup-failing"], services::failed_backup),
         Case(&["backup-target-failing"], services::failed_backup_of_database),
+        Case(&["replication-failing"], services::failed_replication),
         Case(&["notification-failing"], services::failing_receiver),
         Case(&["notification-rejected"], services::rejected_mail),
         Case(&["hypervisor-missing"], instances::no_hypervisor),

@@ -94,6 +94,7 @@ function ProtectionFacts({ one }: { one: Protection }): JSX.Element {
           Policy: one.policy,
           "Last snapshot": ageOf(one.last_snapshot),
           "Last backup": ageOf(one.last_backup),
+          "Copy at the standby": one.standby && ageOf(one.standby),
           "Last restore test": ageOf(one.last_test),
           Failover: isClustered() && failoverOf(one),
           Replicas: isClustered() && replicasOf(one),

@@ -72,6 +72,7 @@ export function ProtectionPage(): JSX.Element {
                   cell: (one) => replicasOf(one) && <span class="lines">{replicasOf(one)}</span>,
                 },
                 age("Backup", (one) => one.last_backup),
+                all.some((one) => one.standby) && age("Standby", (one) => one.standby),
                 { ...age("Snapshot", (one) => one.last_snapshot), kind: "detail" },
                 { ...age("Restore test", (one) => one.last_test), kind: "detail" },
               ]}

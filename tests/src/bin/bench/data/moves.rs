@@ -15,19 +15,6 @@ pub(super) const ROWS: &[Row] = &[Row::DataDirMove, Row::DataBtrfsLastRound, Row
 const DISK_MEBIBYTES: u32 = 1024;
 /// Keeps replacing the first MiB of the large file, until the container stops.
 const WRITER: &str = "while dd if=/dev/urandom of=/disk bs=1M count=1 conv=notrunc; do sleep 0.02; done >/dev/null 2>&1 &";
-/// Creates the keys for SSH, and the configuration `ssh` of its client, in the current directory.
-const SSH_KEYS: &str = r#"
-ssh-keygen -q -t ed25519 -N '' -f server
-ssh-keygen -q -t ed25519 -N '' -f client
-echo "* $(cat server.pub)" >known
-printf '%s\n' "IdentityFile $PWD/client" "UserKnownHostsFile $PWD/known" 'BatchMode yes' >ssh
-"#;
-/// Starts Debian's sshd with these keys. Its shells read no startup files of this machine's user.
-const SSHD: &str = r#"
-mkdir /run/sshd
-/usr/sbin/sshd -f /dev/null -h "$PWD/server" -o "AuthorizedKeysFile $PWD/client.pub" -o StrictModes=no \
-    -o PasswordAuthentication=no -o "SetEnv HOME=$HOME"
-"#;
 
 pub(super) fn measure(stage: &Stage, recorder: &mut Recorder) -> Result<()> {
     if recorder.report.includes(&[Row::DataDirMove]) {
@@ -70,7 +57,7 @@ fn measure_directory(stage: &Stage, recorder: &mut Recorder) -> Result<()> {
         files::evict(&files(owner, &volume)).map(|()| owner)
     };
 
-    let ssh = start_ssh(stage)?;
+    let ssh = crate::ssh::start(&stage.rack)?;
     let rsync = || {
         let from = evict()?;
         let to = stage.next(from);
@@ -98,18 +85,6 @@ fn measure_directory(stage: &Stage, recorder: &mut Recorder) -> Result<()> {
         recorder.add(Row::DataDirMove, seconds);
         Ok(seconds)
     })
-}
-
-/// Lets the hosts log in to each other, and returns the command of the client.
-fn start_ssh(stage: &Stage) -> Result<String> {
-    let folder = stage.rack.folder.display();
-    stage.rack.hosts[0].sh(&format!("cd {folder}{SSH_KEYS}"))?;
-
-    for host in &stage.rack.hosts {
-        host.sh(&format!("cd {folder}{SSHD}")).context("start sshd from openssh-server")?;
-    }
-
-    Ok(format!("ssh -F {folder}/ssh"))
 }
 
 /// Moves a running container with a large file, and returns the bytes of the last round. Earlier releases do not log them.

@@ -19,6 +19,7 @@ mod requests;
 mod resources;
 mod row;
 mod scale;
+mod sites;
 mod start;
 
 use line::line;
@@ -55,6 +56,7 @@ pub(crate) const SECTIONS: &[Section] = &[
     Section { title: "Storage pools and networks", lines: objects::LINES },
     Section { title: "Failures", lines: failures::LINES },
     Section { title: "Replicas and failover", lines: replicas::LINES },
+    Section { title: "Second site", lines: sites::LINES },
     Section { title: "Ingress", lines: ingress::LINES },
     Section { title: "Off-site backups", lines: offsite::LINES },
     Section { title: "Daily work", lines: daily::LINES },

@@ -147,6 +147,13 @@ pub(crate) enum Row {
     ProtectedDirWriteLongest,
     ProtectedDirWriteP99,
     ProtectedDirMemory,
+    // Second site
+    SiteAge,
+    SiteBytes,
+    SiteBytesBack,
+    SiteRound,
+    SiteRoundLink,
+    SiteOutage,
     // Ingress
     IngressRouteFailures,
     IngressRenewalFailures,
