@@ -2,7 +2,7 @@
 
 use std::io::{self, IsTerminal};
 
-use anyhow::{Context as _, bail, ensure};
+use anyhow::{Context as _, ensure};
 use clap::{Args, Subcommand};
 use jiff::Timestamp;
 use reqwest::Method;
@@ -113,14 +113,7 @@ async fn switch_over(ctx: &Context, from: &Site, to: &Site) -> anyhow::Result<()
     ensure!(from.identity().await? != to.identity().await?, "Both arguments name the same site");
 
     if old.mode == LEADER {
-        if new.mode == LEADER {
-            bail!("Both sites lead; demote the one whose changes you give up");
-        }
-        ensure!(
-            new.obstacles.is_empty(),
-            "The standby is not ready:\n{}",
-            new.obstacles.join("\n")
-        );
+        ensure!(new.mode != LEADER, "Both sites lead; demote the one whose changes you give up");
         from.demote(ctx, false).await?;
     }
     to.promote(ctx, false, None).await

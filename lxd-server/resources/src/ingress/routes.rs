@@ -116,6 +116,28 @@ impl Routes<'_> {
         wait(ctx, self.ingress).await.map(|()| url)
     }
 
+    /// Returns an error if the caller could not have a route, because of its name or its keys. Changes nothing.
+    pub fn check(self, tx: &mut Tx<'_>, route: &Route) -> Result<()> {
+        let name: RouteName = route.name.parse().map_err(Error::invalid)?;
+        let project = projects::find(tx, self.project)?;
+        access::check_name(tx, self.who, &project, self.ingress, &name)?;
+        if let Some(service) = validate(&name, &route.config).map_err(Error::invalid)?.service {
+            self.check_service(tx, &service)?;
+        }
+
+        let ingress_id = super::require(tx, self.ingress)?.id;
+        if table::by_name(tx, ingress_id, &name)?.is_some_and(|own| own.project_id == project.id) {
+            return Ok(());
+        }
+        self.check_limit(tx, &project)?;
+        let slot = table::free_slot(tx, ingress_id)?;
+        let route = route.clone();
+        check_host(
+            tx,
+            &StoredRoute { id: new_id(), ingress_id, project_id: project.id, slot, name, route },
+        )
+    }
+
     /// Changes a route, and waits until the change applies. `unchanged` fails if the client has seen another version.
     pub async fn update(
         self,

@@ -28,7 +28,7 @@ use serde_json::Value;
 /// The new files and snapshots of a volume, and the snapshots that it loses.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Replacement {
-    /// The volume. The jobs of earlier releases do not name it.
+    /// The volume, unless the job is [unrecorded](Self::unrecorded) or from an earlier release.
     #[serde(default)]
     id: Option<VolumeId>,
     /// The temporary snapshot with the new files.
@@ -148,6 +148,11 @@ impl Replacement {
     pub(crate) fn names(&self) -> Vec<Option<String>> {
         let ids = self.new.iter().map(|new| new.id).chain([self.files.id]);
         ids.map(temporary).map(Some).collect()
+    }
+
+    /// Leaves it to the caller to record that the volume has other files.
+    pub(crate) fn unrecorded(self) -> Self {
+        Self { id: None, ..self }
     }
 
     /// Claims the temporary snapshots for a job.

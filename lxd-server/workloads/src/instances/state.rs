@@ -212,6 +212,8 @@ async fn stay_stopped(ctx: &Context, id: InstanceId) -> Result<()> {
 pub(crate) async fn stop_for_good(ctx: &Context, id: InstanceId) -> Result<()> {
     autorestart::disarm(ctx, id);
     stop_in_time(ctx, id).await?;
+    // An open session of SFTP would write after the last round.
+    ctx.runtime.close_files(id).await;
     stay_stopped(ctx, id).await
 }
 

@@ -1,7 +1,7 @@
 //! The calls that the other site sends. The member that receives one passes it on to the member that has to serve it.
 
 use super::calls::{self, Call, Hello};
-use super::{links, receiver, reports, shared};
+use super::{links, receiver, rehearsal, reports, shared};
 use crate::data::link::{self, Connector, Link};
 use base::limits;
 use futures::future::BoxFuture;
@@ -179,6 +179,7 @@ async fn answer(ctx: &Context, from: &StoredLink, link: &Link, call: Call) -> Re
         Call::Join => reply(link, |secret| links::activate(ctx, from, secret)).await,
         Call::Members | Call::Park(_) => reply(link, |()| ctx.db.read_local(links::peers)).await,
         Call::Standing(project) => reply(link, |()| reports::standing(ctx, from, &project)).await,
+        Call::Rehearse(project) => reply(link, |()| rehearsal::answer(ctx, from, &project)).await,
         Call::Report(project) => reply(link, |sent| reports::take(ctx, from, &project, sent)).await,
         Call::Round { project, names, .. } => {
             let receive = |offer| receiver::receive(ctx, from, link, &project, &names, offer);

@@ -35,6 +35,8 @@ pub(super) enum Call {
     Park(MemberId),
     /// Asks for the replica mode of a project.
     Standing(String),
+    /// Asks whether a promotion of a project would succeed.
+    Rehearse(String),
     /// Sends the overview of a project.
     Report(String),
     /// Sends a point of these instances and volumes.

@@ -78,6 +78,9 @@ pub async fn record(ctx: &Context, project: &str, error: Option<&Error>) -> Resu
     let error = error.map(|error| error.message.clone()).unwrap_or_default();
     let drill = Drill { date: clock::now(), error };
 
-    let change = |site: &mut Site| Ok(site.last_drill = Some(drill.clone()));
+    let change = |site: &mut Site| {
+        site.last_drill = Some(drill.clone());
+        Ok(())
+    };
     ctx.db.write_idempotent(|tx| change_site(tx, project, change)).await
 }

@@ -68,7 +68,7 @@ impl Task<Context> for History {
             }
         }
         result.inspect_err(|error| {
-            tracing::warn!("The history of a standby is incomplete: {}", error.chain())
+            tracing::warn!("The history of a standby is incomplete: {}", error.chain());
         })
     }
 }

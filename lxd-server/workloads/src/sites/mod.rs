@@ -13,6 +13,7 @@ mod offer;
 mod parking;
 mod pass;
 mod receiver;
+mod rehearsal;
 mod replacement;
 pub mod replicators;
 mod reports;
@@ -23,6 +24,7 @@ mod shared;
 pub mod status;
 pub mod steps;
 mod surroundings;
+mod transitions;
 mod unit;
 
 pub use answers::accept;
@@ -35,11 +37,12 @@ pub use unit::Unit;
 
 use lxd_member::context::Context;
 use lxd_member::db::Tx;
-use lxd_member::db::tables::projects::Project;
+use lxd_member::db::tables::instances;
+use lxd_member::db::tables::projects::{self as project_table, Project};
 use lxd_member::db::tables::sites::{self, Phase, Site};
 use lxd_member::error::{Error, Result};
 use lxd_member::operations::NewOperation;
-use lxd_resources::model::projects;
+use lxd_resources::model::projects::{self, DEFAULT};
 use shared_api::config::project::{PROFILES, VOLUMES, has};
 
 /// Returns an error if a client may not change the data of a project, because the other site runs it.
@@ -52,15 +55,27 @@ pub async fn require_writable(ctx: &Context, project: &str) -> Result<()> {
     }
 }
 
-/// Returns a project that has its own profiles and volumes. Otherwise, its link would reach those of `default`.
+/// Returns a project that shares no profiles and volumes. Its link would reach them, and its demotion would not stop
+/// their users.
 fn find_separate(tx: &mut Tx<'_>, name: &str) -> Result<Project> {
     let project = projects::find(tx, name)?;
-    match [PROFILES, VOLUMES].into_iter().find(|feature| !has(&project.config, feature)) {
-        Some(feature) => Err(Error::invalid(format_args!(
+    let shared = |one: &Project| [PROFILES, VOLUMES].into_iter().find(|key| !has(&one.config, key));
+    if let Some(feature) = shared(&project) {
+        return Err(Error::invalid(format_args!(
             "Project \"{name}\" can only be replicated with {feature}=true"
-        ))),
-        None => Ok(project),
+        )));
     }
+
+    let others = if name == DEFAULT { project_table::list(tx)? } else { Vec::new() };
+    for other in others.iter().filter(|other| shared(other).is_some()) {
+        if !instances::in_project(tx, &other.name)?.is_empty() {
+            return Err(Error::invalid(format_args!(
+                "Project \"{name}\" cannot be replicated while the instances of \"{}\" share its profiles or volumes",
+                other.name
+            )));
+        }
+    }
+    Ok(project)
 }
 
 /// Changes the state of a project that has a replica mode.

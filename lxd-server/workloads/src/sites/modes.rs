@@ -4,9 +4,12 @@
 //! a demotion, so no acknowledged write is lost, and no instance runs at both sites.
 
 use super::pass::Occasion;
-use super::reports::{self, Standing, link_name, link_of, recorded};
+use super::reports::{self, Standing, link_name, link_of};
 use super::steps::{self, Step};
-use super::{change_site, find_separate, mode_changed, routes, task, unit};
+use super::transitions::{
+    begin_demotion, begin_promotion, incomplete_copy, lead, require_handover, stand_by,
+};
+use super::{change_site, find_separate, mode_changed, rehearsal, routes, task, unit};
 use base::clock;
 use base::failpoint::reached;
 use base::id::TemporaryId;
@@ -15,17 +18,15 @@ use futures::future::join;
 use jiff::Timestamp;
 use lxd_member::access::Caller;
 use lxd_member::context::Context;
-use lxd_member::db::Tx;
-use lxd_member::db::tables::sites::{self, Overview, Phase, Record, Site};
+use lxd_member::db::tables::sites::{self, Phase, Site};
 use lxd_member::db::tables::{preceding, projects as project_table, replicators};
 use lxd_member::error::{Error, ErrorContext, Result};
 use lxd_member::operations::{Notes, Progress};
 use lxd_resources::model::projects;
-use shared_api::config::sites::{CLUSTER, REPLICA_CLUSTER, validate_replicator};
-use shared_api::name::ReplicatorName;
+use shared_api::config::sites::REPLICA_CLUSTER;
 use shared_api::operations::Operation;
 use shared_api::paths;
-use shared_api::sites::{LEADER, ProjectStatePut, Replicator, ReplicatorsPost, STANDBY};
+use shared_api::sites::{LEADER, ProjectStatePut, STANDBY};
 use std::time::Duration;
 use tokio::time::timeout;
 
@@ -63,7 +64,14 @@ pub async fn change(
     if at.is_some() && !(is_forced && mode == LEADER) {
         return Err(Error::invalid("Only a forced promotion can return to an earlier time"));
     }
-    let checked = ctx.db.read(|tx| preceding::require_gone(tx).and(find_separate(tx, project)));
+    let checked = ctx.db.read(|tx| {
+        preceding::require_gone(tx)?;
+        // Other projects must not prevent the answer to an emergency.
+        match is_forced && sites::get(tx, project)?.is_some() || mode.is_empty() {
+            true => projects::find(tx, project),
+            false => find_separate(tx, project),
+        }
+    });
     checked.await?;
 
     let own = ctx.clone();
@@ -83,18 +91,9 @@ pub async fn change(
     })
 }
 
-/// Makes a project without a replica mode a leader.
-pub(super) fn lead_first(tx: &mut Tx<'_>, project: &str) -> Result<()> {
-    if sites::get(tx, project)?.is_some() {
-        return Ok(());
-    }
-    let id = find_separate(tx, project)?.id;
-    sites::store(tx, id, &Site { phase: Phase::Leader, generation: 1, ..Site::default() })
-}
-
 impl Change {
     async fn promote(&self, at: Option<Timestamp>) -> Result<()> {
-        let Self { ctx, who, project, progress, .. } = self;
+        let Self { ctx, project, progress, .. } = self;
         let before = ctx.db.write_idempotent(|tx| begin_promotion(tx, project, at)).await?;
         reached("promotion: begun");
 
@@ -106,13 +105,13 @@ impl Change {
             Some((Phase::Leader | Phase::Demoting(_), site)) => self.lead_again(&site).await?,
             Some((Phase::Standby, site)) => self.take_over(&site, at).boxed().await?,
             Some((Phase::Promoting(earlier), site)) => {
-                self.take_over(&site, at.or(earlier)).boxed().await?
+                self.take_over(&site, at.or(earlier)).boxed().await?;
             }
         }
         reached("promotion: committed");
 
         let started = steps::take(ctx, project, Step::Start);
-        let (started, routed) = join(started, routes::publish(ctx, who, project, progress)).await;
+        let (started, routed) = join(started, routes::publish(ctx, project, progress)).await;
         started
             .and(routed)
             .map_err(|error| error.prefix("The project was promoted, but is incomplete"))
@@ -136,6 +135,16 @@ impl Change {
             // The member completes its rounds before it starts an instance.
             Err(error) if self.is_forced && at.is_none() && steps::is_outage(&error) => {}
             Err(error) => return Err(error),
+        }
+
+        if !self.is_forced
+            && let Some(name) = ctx.db.read(|tx| incomplete_copy(tx, project)).await?
+        {
+            self.set_phase(Phase::Promoting(None), Phase::Standby).await?;
+            let reason = Error::invalid(format_args!(
+                "The copy \"{name}\" was changed at this site, or is incomplete"
+            ));
+            return Err(needs_force(&reason, "or promote the other site again"));
         }
 
         let generation = site.generation.max(other.as_ref().map_or(0, |other| other.generation));
@@ -172,6 +181,7 @@ impl Change {
                 return Err(mode_changed());
             }
             present.generation = rival.map_or(site.generation, |rival| rival.saturating_add(1));
+            present.rival = None;
             present.phase = Phase::Leader;
             Ok(())
         };
@@ -194,6 +204,7 @@ impl Change {
         let former = site.map(|site| site.phase);
         if hands_over && former == Some(Phase::Leader) {
             steps::take(ctx, project, Step::Send(Occasion::Requested)).await?;
+            rehearsal::ask(ctx, project).boxed().await?;
         }
 
         let attempt = TemporaryId::random();
@@ -299,7 +310,10 @@ impl Change {
 
     async fn set_phase(&self, old: Phase, new: Phase) -> Result<()> {
         let change = |site: &mut Site| match site.phase == old {
-            true => Ok(site.phase = new),
+            true => {
+                site.phase = new;
+                Ok(())
+            }
             false => Err(mode_changed()),
         };
         self.ctx.db.write_idempotent(|tx| change_site(tx, &self.project, change)).await
@@ -308,157 +322,6 @@ impl Change {
     fn warn(&self, text: impl Into<String>) {
         Notes::new(&self.progress).add(text.into());
     }
-}
-
-/// Closes a standby to further rounds, and returns the former state. The other site sees this before it is asked, so both
-/// cannot be promoted at once.
-fn begin_promotion(tx: &mut Tx<'_>, project: &str, at: Option<Timestamp>) -> Result<Option<Site>> {
-    let Some(before) = sites::get(tx, project)? else {
-        return lead_first(tx, project).map(|()| None);
-    };
-
-    change_site(tx, project, |site| {
-        site.phase = match site.phase {
-            Phase::Standby => Phase::Promoting(at),
-            Phase::Promoting(earlier) => Phase::Promoting(at.or(earlier)),
-            leading => leading,
-        };
-        Ok(Some(before))
-    })
-}
-
-/// Returns an error unless this standby has all data, and the other site runs nothing.
-fn require_handover(site: &Site, other: &Result<Standing>) -> Result<()> {
-    let other = other.as_ref().map_err(|error| Error::invalid(&error.message))?;
-    let has_all = other.has_handed_over && other.generation == site.generation
-        || site.has_handed_over && other.generation <= site.generation;
-
-    let text = match other.phase {
-        Phase::Promoting(_) => "The other site is being promoted",
-        Phase::Leader | Phase::Demoting(_) => {
-            "The other site still leads; see \"lxc project switchover\""
-        }
-        Phase::Standby if matches!(site.phase, Phase::Promoting(Some(_))) => {
-            "A forced promotion is unfinished"
-        }
-        Phase::Standby if has_all => return Ok(()),
-        Phase::Standby => "The other site has not sent its last changes",
-    };
-    Err(Error::invalid(text))
-}
-
-/// Makes this site the leader after a `generation`, with a replicator back. Returns warnings about the copies.
-fn lead(
-    tx: &mut Tx<'_>,
-    project: &str,
-    generation: u32,
-    at: Option<Timestamp>,
-    now: Timestamp,
-) -> Result<Vec<String>> {
-    let link = link_name(tx, project)?.unwrap_or_default();
-    change_site(tx, project, |site| {
-        if site.phase != Phase::Promoting(at) {
-            return Err(mode_changed());
-        }
-        let generation = generation.max(site.generation).saturating_add(1);
-        *site = Site { phase: Phase::Leader, generation, ..Site::default() };
-        Ok(())
-    })?;
-
-    let id = projects::id(tx, project)?;
-    let Overview { replicator, routes, .. } = sites::overview(tx, id)?;
-    sites::set_overview(tx, id, &Overview { routes, ..Overview::default() })?;
-    if let Some(ReplicatorsPost { name, description, mut config }) = replicator {
-        config.insert(CLUSTER.to_owned(), link);
-        let is_valid =
-            name.parse::<ReplicatorName>().is_ok() && validate_replicator(&config).is_ok();
-        if is_valid && replicators::of_project(tx, project)?.is_none() {
-            replicators::store(
-                tx,
-                id,
-                &Replicator { name, description, config, ..Replicator::default() },
-            )?;
-        }
-    }
-
-    let mut warnings = Vec::new();
-    for (volume, record) in recorded(tx, project)? {
-        let is_gone = record.is_deleted && at.is_none_or(|at| record.current < Some(at));
-        if is_gone {
-            warnings.push(format!(
-                "\"{}\" was deleted at the other site, and only its copy remains",
-                volume.name
-            ));
-        } else if record.current.is_none() && !record.has_unsent {
-            warnings.push(format!("\"{}\" has no complete copy", volume.name));
-        }
-        let must_start = record.is_running && !is_gone;
-        sites::set_record(tx, volume.id, &Record { since: now, must_start, ..Record::default() })?;
-    }
-    Ok(warnings)
-}
-
-/// Blocks all starts in a project that still has its `former` phase.
-fn begin_demotion(
-    tx: &mut Tx<'_>,
-    project: &str,
-    former: Option<Phase>,
-    attempt: TemporaryId,
-) -> Result<()> {
-    let site = sites::get(tx, project)?;
-    if site.as_ref().map(|site| site.phase) != former {
-        return Err(mode_changed());
-    }
-
-    let id = projects::id(tx, project)?;
-    sites::store(tx, id, &Site { phase: Phase::Demoting(attempt), ..site.unwrap_or_default() })
-}
-
-/// Makes the stopped project a standby that accepts the link of its replicator.
-fn stand_by(
-    tx: &mut Tx<'_>,
-    project: &str,
-    attempt: TemporaryId,
-    has_handed_over: bool,
-    now: Timestamp,
-) -> Result<()> {
-    let mut found = projects::find(tx, project)?;
-    found.config.extend(link_name(tx, project)?.map(|link| (REPLICA_CLUSTER.to_owned(), link)));
-    project_table::update(tx, &found)?;
-    change_site(tx, project, |site| {
-        if site.phase != Phase::Demoting(attempt) {
-            return Err(mode_changed());
-        }
-        *site = Site { generation: site.generation, has_handed_over, ..Site::default() };
-        Ok(())
-    })?;
-
-    let records = sites::records(tx, project)?;
-    let is_sent = |record: &Record| has_handed_over && record.handover == Some(attempt);
-    for row in unit::replicated_instances(tx, project)? {
-        if has_handed_over && !records.get(&row.id.volume()).is_some_and(is_sent) {
-            return Err(Error::conflict(format_args!(
-                "Instance \"{}\" was not in the last round",
-                row.name
-            )));
-        }
-    }
-
-    for (id, former) in records {
-        let current = is_sent(&former).then_some(now);
-        let is_running = former.must_start;
-        let has_unsent = current.is_none();
-        let record = Record {
-            since: now,
-            current,
-            changed: current,
-            is_running,
-            has_unsent,
-            ..Record::default()
-        };
-        sites::set_record(tx, id, &record)?;
-    }
-    Ok(())
 }
 
 fn needs_force(reason: &Error, effect: &str) -> Error {

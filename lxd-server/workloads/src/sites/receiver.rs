@@ -3,7 +3,7 @@
 use super::offer::{self, Contents, Offer, OfferedVolume};
 use super::replacement::{Arrival, ReplaceCopies};
 use super::unit::{self, Unit, copy_locks};
-use super::{history, reports};
+use super::{history, reports, steps};
 use crate::data::link::{Link, malformed};
 use crate::data::transfer::frames::{self, Frames};
 use crate::instances::{self, standby};
@@ -11,16 +11,17 @@ use crate::volumes::{self, CUSTOM, NamedVolume};
 use base::clock;
 use base::failpoint::reached;
 use base::id::PointId;
+use futures::FutureExt;
 use host::storage::{self, volumes::points::Staging};
 use lxd_member::access::Caller;
 use lxd_member::context::Context;
 use lxd_member::db::Tx;
 use lxd_member::db::tables::cluster_links::StoredLink;
 use lxd_member::db::tables::objects::POOLS;
-use lxd_member::db::tables::sites::{self, Name, Record};
+use lxd_member::db::tables::sites::{self, Name, Phase, Record};
 use lxd_member::db::tables::volumes::Volume;
 use lxd_member::db::tables::{instances as instance_table, profiles};
-use lxd_member::error::{Error, ErrorContext, Result};
+use lxd_member::error::{Error, ErrorContext, Kind, Result};
 use lxd_member::jobs::{Job, Object};
 use lxd_member::peers::bandwidth;
 use lxd_member::peers::lookup::{self, OtherMember};
@@ -83,7 +84,7 @@ pub(super) async fn receive(
     link: &Link,
     project: &str,
     names: &[Name],
-    mut offer: Offer,
+    offer: Offer,
 ) -> Result<()> {
     let begun = Record { since: clock::now(), ..Record::default() };
     let is_unique = BTreeSet::from_iter(names).len() == names.len();
@@ -101,14 +102,42 @@ pub(super) async fn receive(
 
     let who = &Caller::of_link(&from.name, project);
     let incoming = Incoming { ctx, from, link, place: Place { project, who }, begun };
-    let unit = Box::pin(incoming.prepare(&mut offer.contents)).await?;
+    let result = incoming.run(offer).boxed().await;
 
-    let _instances = link.unless_closed(ctx.jobs.lock(unit.instance_locks())).await?;
-    let steps = async |job: &mut Job| Box::pin(incoming.refresh(job, &unit, &offer)).await;
-    ctx.jobs.run(ctx, "Receiving copies", unit.data_locks(), steps).await
+    // The next round follows an outage or a concurrent change, and the age of the copies shows if it does not.
+    if let Err(error) = &result
+        && !matches!(error.kind, Kind::Conflict | Kind::Unavailable | Kind::Unreachable)
+    {
+        ctx.db.write_idempotent(|tx| record_failure(tx, project, names, error)).await?;
+    }
+    result
+}
+
+fn record_failure(tx: &mut Tx<'_>, project: &str, names: &[Name], error: &Error) -> Result<()> {
+    if sites::get(tx, project)?.is_some_and(|site| site.phase == Phase::Standby) {
+        for (volume, record) in reports::recorded(tx, project)? {
+            if names.contains(&unit::name(&volume)) {
+                sites::set_record(
+                    tx,
+                    volume.id,
+                    &Record { error: error.message.clone(), ..record },
+                )?;
+            }
+        }
+    }
+    Ok(())
 }
 
 impl Incoming<'_> {
+    async fn run(&self, mut offer: Offer) -> Result<()> {
+        let Self { ctx, link, .. } = *self;
+        let unit = Box::pin(self.prepare(&mut offer.contents)).await?;
+
+        let _instances = link.unless_closed(ctx.jobs.lock(unit.instance_locks())).await?;
+        let steps = async |job: &mut Job| Box::pin(self.refresh(job, &unit, &offer)).await;
+        ctx.jobs.run(ctx, "Receiving copies", unit.data_locks(), steps).await
+    }
+
     /// Creates everything that is missing, and adapts the contents to the pools of this site.
     async fn prepare(&self, contents: &mut Contents) -> Result<Unit> {
         let Self { ctx, place, .. } = *self;
@@ -145,6 +174,14 @@ impl Incoming<'_> {
         let find = |tx: &mut Tx<'_>| {
             Ok(unit::own_volumes(ctx, tx, project)?.into_iter().find(|own| own.name == name))
         };
+
+        let mut namesakes = ctx.db.read(|tx| unit::replicated_volumes(tx, project)).await?;
+        namesakes.retain(|volume| volume.name == name);
+        if let [only] = &namesakes[..]
+            && only.node != ctx.node.id()
+        {
+            steps::fetch(ctx, only).boxed().await?;
+        }
 
         let Some(present) = ctx.db.read(find).await? else {
             let pool = &ctx.db.read(|tx| own_pool(tx, project, &offered.pool)).await?;

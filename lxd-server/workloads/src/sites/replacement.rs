@@ -7,6 +7,7 @@ use crate::data::replacement::Replacement;
 use crate::instances::exports::from_backup::{give_up, resize};
 use crate::instances::standby;
 use crate::volumes::{block_size, capacity, quota, restore_size};
+use base::clock;
 use base::failpoint::reached;
 use base::id::{InstanceId, PointId, VolumeId};
 use host::programs::cancellable;
@@ -16,6 +17,7 @@ use host::storage::volumes::{Claim, Limits};
 use jiff::Timestamp;
 use lxd_member::access::Caller;
 use lxd_member::context::Context;
+use lxd_member::db::tables::replicas;
 use lxd_member::db::tables::sites::{self, Record};
 use lxd_member::db::tables::snapshots::Saved;
 use lxd_member::db::tables::volumes::{self, Volume};
@@ -150,7 +152,7 @@ impl ReplaceCopies {
                 files.check_disk(&pool, disk, limits.quota).await?;
                 action.instances.push(settings);
             }
-            action.volumes.push((id, files.checked(&pool).await?));
+            action.volumes.push((id, files.checked(&pool).await?.unrecorded()));
         }
         Ok(action)
     }
@@ -161,24 +163,22 @@ impl ReplaceCopies {
         Box::pin(cancellable(CancellationToken::new(), job.must_finish(self))).await
     }
 
-    fn store(&self, tx: &mut Tx<'_>) -> Result<()> {
+    /// Stores the settings, and the records of data that has arrived `now`.
+    fn store(&self, tx: &mut Tx<'_>, now: Timestamp) -> Result<()> {
         for Settings { id, saved, description, device, .. } in &self.instances {
             standby::store(tx, *id, *device, saved, description)?;
         }
 
-        let Self { point, current, .. } = *self;
         for (id, _) in &self.volumes {
+            replicas::outdate(tx, *id)?;
             let is_running =
                 self.instances.iter().any(|own| own.id.volume() == *id && own.is_running);
             sites::change_record(tx, *id, |record| {
-                let point = Some(point);
-                let current = Some(current);
-                let since = record.since;
                 *record = Record {
-                    since,
-                    point,
-                    current,
-                    changed: current,
+                    since: record.since,
+                    point: Some(self.point),
+                    current: Some(self.current),
+                    changed: Some(now),
                     is_running,
                     ..Record::default()
                 };
@@ -194,7 +194,10 @@ impl ReplaceCopies {
                 Record { since: record.since, is_running: record.is_running, ..Record::default() };
         };
         let marked = ctx.db.write_idempotent(|tx| {
-            self.volumes.iter().try_for_each(|(id, _)| sites::change_record(tx, *id, incomplete))
+            self.volumes.iter().try_for_each(|(id, _)| {
+                replicas::outdate(tx, *id)?;
+                sites::change_record(tx, *id, incomplete)
+            })
         });
         marked.await?;
 
@@ -223,7 +226,8 @@ impl Finish for ReplaceCopies {
             }
             reached("standby: replaced");
         }
-        match ctx.db.write_idempotent(|tx| self.store(tx)).await {
+        let now = clock::now();
+        match ctx.db.write_idempotent(|tx| self.store(tx, now)).await {
             Err(error) if matches!(error.kind, Kind::Invalid | Kind::Conflict | Kind::NotFound) => {
                 return self.give_up(ctx, error).await;
             }

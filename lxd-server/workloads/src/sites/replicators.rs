@@ -2,7 +2,7 @@
 
 use super::pass::Occasion;
 use super::steps::{self, Step};
-use super::{links, modes, task};
+use super::{links, task, transitions};
 use base::clock;
 use jiff::Timestamp;
 use lxd_member::context::Context;
@@ -56,7 +56,7 @@ pub async fn create(ctx: &Context, place: Place<'_>, request: ReplicatorsPost) -
             )));
         }
         store(tx, project, &new)?;
-        modes::lead_first(tx, project)?;
+        transitions::lead_first(tx, project)?;
         begin_anew(tx, project, now)
     });
     write.await?;

@@ -61,7 +61,7 @@ pub(super) struct Receipt {
 }
 
 impl Standing {
-    fn of(site: &Site) -> Self {
+    pub(super) fn of(site: &Site) -> Self {
         Self {
             phase: site.phase,
             generation: site.generation,
@@ -191,7 +191,8 @@ pub(super) async fn take(
         if site.reported == Some(now) {
             sites::set_overview(tx, found.id, &report.overview)?;
         }
-        let obstacle = super::routes::obstacles(tx, &report.overview.routes).into_iter().next();
+        let obstacle =
+            super::routes::obstacles(tx, project, &report.overview.routes).into_iter().next();
         Ok(Receipt {
             standing: Standing::of(&site),
             accepted,
@@ -296,6 +297,7 @@ impl Report {
             let is_complete = copies.len() == names.len();
             for (_, record) in copies.into_iter().filter(|_| is_complete) {
                 record.current = record.current.max(Some(checked));
+                record.error.clear();
             }
             accepted.push(is_complete);
         }

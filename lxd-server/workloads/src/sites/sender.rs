@@ -74,7 +74,12 @@ impl Base {
         for volume in &unit.volumes {
             let known = shared::state(ctx).bases.lock().get(&volume.id).cloned();
             let base = match known {
-                Some(base) if base.volume.pool == volume.pool => base,
+                // The standby has another copy for another name.
+                Some(base)
+                    if (&base.volume.pool, &base.volume.name) == (&volume.pool, &volume.name) =>
+                {
+                    base
+                }
                 moved => {
                     if let Some(former) = moved {
                         former.delete(ctx).await?;

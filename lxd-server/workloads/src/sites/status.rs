@@ -76,7 +76,7 @@ fn describe(tx: &mut Tx<'_>, project: &str, site: &Site, now: Timestamp) -> Resu
         link,
         copies: all.iter().map(|(volume, record)| clock.judge(&name(volume), record)).collect(),
         problems,
-        obstacles: obstacles(tx, &overview, &names, leads),
+        obstacles: obstacles(tx, project, &overview, &names, leads),
         last_drill: site.last_drill.clone(),
     })
 }
@@ -119,12 +119,18 @@ fn problems(site: &Site, clock: &Clock) -> Vec<String> {
 }
 
 /// Returns the objects of the leader that a standby lacks, and the routes that a promotion has yet to add.
-fn obstacles(tx: &mut Tx<'_>, overview: &Overview, present: &[Name], leads: bool) -> Vec<String> {
+fn obstacles(
+    tx: &mut Tx<'_>,
+    project: &str,
+    overview: &Overview,
+    present: &[Name],
+    leads: bool,
+) -> Vec<String> {
     let mut all = Vec::new();
     for name in overview.names.iter().filter(|name| !present.contains(name)) {
         all.push(format!("{} has no copy yet", unjudged(name).label()));
     }
-    all.extend(routes::obstacles(tx, &overview.routes));
+    all.extend(routes::obstacles(tx, project, &overview.routes));
     for route in overview.routes.iter().filter(|_| leads) {
         all.push(format!("Route \"{}\" is missing; repeat the promotion", route.name));
     }

@@ -2,23 +2,28 @@
 
 use super::pass::{self, Occasion};
 use super::unit::{self, Unit};
-use super::{answers, history, mode_changed, shared};
+use super::{answers, history, mode_changed, rehearsal, shared};
+use crate::instances::standby::hear_rival;
 use crate::instances::{self, state};
+use crate::volumes::{self, CUSTOM, NamedVolume};
 use base::failpoint::reached;
-use base::id::{InstanceId, MemberId};
+use base::id::{InstanceId, MemberId, VolumeId};
 use futures::FutureExt;
 use futures::future::{BoxFuture, join, join_all};
 use jiff::Timestamp;
+use lxd_member::access::Caller;
 use lxd_member::context::Context;
 use lxd_member::db::Tx;
 use lxd_member::db::tables::instances::{self as table, Instance};
 use lxd_member::db::tables::sites::{self, Phase, Record};
-use lxd_member::error::{Error, Kind, Result};
+use lxd_member::db::tables::volumes::{self as volume_table, Volume};
+use lxd_member::error::{Error, ErrorContext, Kind, Result};
 use lxd_member::peers::lookup;
 use lxd_resources::model::locks::{instance_lock, instance_locks};
 use lxd_resources::model::names::is_of_restore_test;
 use serde::{Deserialize, Serialize};
 use shared_api::paths;
+use shared_api::volumes::VolumePost;
 use std::collections::BTreeSet;
 
 /// A request to take a step for a project.
@@ -32,19 +37,31 @@ pub struct Order {
 #[serde(rename_all = "kebab-case")]
 pub(super) enum Step {
     Send(Occasion),
+    /// Checks that the copies would start.
+    Rehearse,
     /// Stops all instances, and records which of them ran.
     Stop,
     /// Ends the incoming rounds, and returns the copies to a time if there is one.
     Settle(Option<Timestamp>),
     Start,
+    /// Moves a custom volume to the member with the copy of the instance that now uses it.
+    Give {
+        volume: VolumeId,
+        to: MemberId,
+    },
 }
 
 /// Takes a step on this member, and returns its warnings.
 pub async fn serve(ctx: &Context, Order { project, step }: Order) -> Result<Vec<String>> {
     match step {
         Step::Send(occasion) => pass::run(ctx, &project, occasion).boxed().await,
+        Step::Rehearse => rehearsal::check(ctx, &project).boxed().await,
         Step::Stop => stop(ctx, &project).boxed().await,
-        Step::Start => start(ctx, &project).boxed().await,
+        Step::Start => {
+            hear_rival(ctx, &project, None);
+            start(ctx, &project).boxed().await
+        }
+        Step::Give { volume, to } => give(ctx, &project, volume, to).boxed().await,
         Step::Settle(at) => return settle(ctx, &project, at).boxed().await,
     }
     .map(|()| Vec::new())
@@ -181,6 +198,31 @@ async fn settle(ctx: &Context, project: &str, at: Option<Timestamp>) -> Result<V
         }
     }
     Ok(warnings)
+}
+
+/// Moves the copy of a custom volume from another member to this one, with its history.
+pub(super) async fn fetch(ctx: &Context, volume: &Volume) -> Result<()> {
+    let step = Step::Give { volume: volume.id, to: ctx.node.id() };
+    let order = Order { project: volume.project.clone(), step };
+
+    let owner = lookup::existing(ctx, volume.node).await?;
+    let moved: Result<Vec<String>> = owner.remote.compute(paths::INTERNAL_SITE_STEP, &order).await;
+    moved
+        .map(drop)
+        .map_err(|error| error.prefix(format_args!("Failed to move the copy \"{}\"", volume.name)))
+}
+
+async fn give(ctx: &Context, project: &str, id: VolumeId, to: MemberId) -> Result<()> {
+    let found = ctx.db.read(|tx| volume_table::by_id(tx, id)).await?;
+    let Volume { pool, name, .. } = &found.context("find the copy of a volume")?;
+    let subject = NamedVolume { who: &Caller::Daemon, project, pool, kind: CUSTOM, name };
+    let target = lookup::existing(ctx, to).await?.name;
+
+    let begun = volumes::relocate(ctx, subject, Some(&target), VolumePost::default()).await?;
+    match ctx.operations.wait(begun.id, None).await?.err {
+        error if error.is_empty() => Ok(()),
+        error => Err(Error::invalid(error)),
+    }
 }
 
 fn owners(tx: &mut Tx<'_>, project: &str) -> Result<BTreeSet<MemberId>> {

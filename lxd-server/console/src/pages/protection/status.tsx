@@ -12,6 +12,7 @@ import { Badge, Empty, Loaded } from "../../ui/status";
 import { type Column, Table } from "../../ui/table";
 import { PROTECTION_TABS } from "../tabs";
 import { useFailures } from "./reach";
+import { Sites } from "./sites";
 import {
   ageOf,
   failoverOf,
@@ -32,6 +33,7 @@ export function ProtectionPage(): JSX.Element {
       summary="The age of snapshots, replicas and backups."
       tabs={PROTECTION_TABS}
     >
+      <Sites />
       <Card>
         <div class="row between">
           <Search label="Search by name or policy" value={search} onChange={setSearch} />

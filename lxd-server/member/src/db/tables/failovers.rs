@@ -114,6 +114,7 @@ pub fn take_over(
     let cancel = sqlx::query(cancel).bind(owner).bind(failover.instance);
     tx.execute(cancel).context("cancel the move")?;
     for volume in arrived {
+        super::sites::outdate(tx, volume.id)?;
         let update = "UPDATE OR IGNORE storage_volumes SET node_id = ?, name = ?,
             storage_pool_id = (SELECT id FROM storage_pools WHERE name = ?) WHERE id = ?";
         let update = sqlx::query(update).bind(owner).bind(&volume.name.name);

@@ -383,6 +383,7 @@ pub fn rename(tx: &mut Tx<'_>, id: InstanceId, new: &str) -> Result<()> {
     if tx.execute(update.bind(new).bind(id)).context("rename the instance")?.rows_affected() == 0 {
         return Err(Error::conflict(format_args!("Name \"{new}\" already in use")));
     }
+    super::sites::forget_point(tx, id.volume())?;
     let update = sqlx::query("UPDATE storage_volumes SET name = ? WHERE id = ?");
     tx.execute(update.bind(new).bind(id)).context("rename the volume").map(drop)
 }

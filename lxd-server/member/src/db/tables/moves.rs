@@ -61,6 +61,7 @@ pub fn complete(tx: &mut Tx<'_>, id: MoveId, instance: InstanceId, to: &Place<'_
     }
     super::replicas::reverse(tx, instance, to.node)?;
     super::reports::unguard(tx, instance)?;
+    super::sites::forget_point(tx, instance.volume())?;
     super::withdrawals::pass_on(tx, instance, node)?;
     let update = "UPDATE OR IGNORE instances SET node_id = ?, name = ?,
             project_id = (SELECT id FROM projects WHERE name = ?) WHERE id = ?";

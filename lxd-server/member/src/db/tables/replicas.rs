@@ -206,7 +206,7 @@ pub fn make_stale(tx: &mut Tx<'_>, id: InstanceId, holder: Option<MemberId>) -> 
 /// Records that the host has replaced the data of a volume, so that its replicas are stale and get a round at once. A round
 /// in progress may have the former data, and can no longer be committed.
 pub fn outdate(tx: &mut Tx<'_>, volume: VolumeId) -> Result<()> {
-    super::sites::forget_point(tx, volume)?;
+    super::sites::outdate(tx, volume)?;
 
     for old in with_volume(tx, volume)? {
         if let Some(held) = old.complete().filter(|held| held.copy_of(volume).is_some()) {

@@ -189,7 +189,27 @@ pub fn change_record(
     set_record(tx, volume, &record)
 }
 
-/// Records that a copy no longer has the files of its point, so that the next round compares all files.
+/// Lets the next round compare all files of a copy. The volumes of a unit share their point, so a renamed one needs that.
 pub fn forget_point(tx: &mut Tx<'_>, volume: VolumeId) -> Result<()> {
     change_record(tx, volume, |record| record.point = None)
+}
+
+/// Records that a volume has got other files. If it is the copy at a standby, it is incomplete until the next round.
+pub(super) fn outdate(tx: &mut Tx<'_>, volume: VolumeId) -> Result<()> {
+    let Some(found) = super::volumes::by_id(tx, volume)? else { return Ok(()) };
+    let is_copy = get(tx, &found.project)?.is_some_and(|site| site.phase == Phase::Standby);
+
+    change_record(tx, volume, |record| {
+        record.point = None;
+        record.current = record.current.filter(|_| !is_copy);
+    })
+}
+
+/// Gives the record of a custom volume that has moved to its `copy`.
+pub(super) fn follow(tx: &mut Tx<'_>, original: VolumeId, copy: VolumeId) -> Result<()> {
+    let Some(former) = record(tx, original)? else { return Ok(()) };
+    set_record(tx, copy, &Record { point: None, ..former })?;
+
+    let delete = sqlx::query("DELETE FROM site_records WHERE storage_volume_id = ?").bind(original);
+    tx.execute(delete).context("delete the record of a copy").map(drop)
 }

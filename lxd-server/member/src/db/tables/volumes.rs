@@ -191,6 +191,7 @@ pub fn update(tx: &mut Tx<'_>, id: VolumeId, description: &str, config: &Map) ->
 /// # Errors
 /// The new name is in use on its member.
 pub fn rename(tx: &mut Tx<'_>, id: VolumeId, new: &str) -> Result<()> {
+    super::sites::forget_point(tx, id)?;
     let update = sqlx::query("UPDATE OR IGNORE storage_volumes SET name = ? WHERE id = ?");
     match tx.execute(update.bind(new).bind(id)).context("rename the volume")?.rows_affected() {
         0 => Err(exists()),
@@ -211,6 +212,7 @@ pub fn supersede(tx: &mut Tx<'_>, original: VolumeId, copy: VolumeId) -> Result<
     super::backup_heirs::follow_move(tx, original, copy)?;
     super::permissions::follow(tx, original, copy)?;
     super::replicas::follow(tx, original, copy)?;
+    super::sites::follow(tx, original, copy)?;
     super::volume_imports::follow(tx, original, copy)?;
     super::failovers::follow(tx, original, copy)
 }

@@ -1,7 +1,10 @@
 //! A leader that an attacker controls, or whose secret was stolen.
 
 use anyhow::{Result, ensure};
-use tests::sites::{POOL_PATH, in_shop};
+use tests::{
+    daemon::Daemon,
+    sites::{POOL_PATH, in_shop},
+};
 
 use crate::commands::refused;
 use crate::sites::{filled, read, write};
@@ -20,7 +23,19 @@ const ROUTES: &str = r#"
 
 #[test]
 fn a_flood_of_rounds_and_deletions_leaves_the_history_unchanged() -> Result<()> {
-    let (rack, _daemons) = filled("sites-flood", ["dir", "dir"])?;
+    let (mut rack, mut daemons) = filled("sites-flood", ["dir", "dir"])?;
+    // The leader claims a time at which all points have expired.
+    daemons.remove(0).stop()?;
+    let clock = [
+        ("LD_PRELOAD", "/usr/$LIB/faketime/libfaketimeMT.so.1"),
+        ("FAKETIME", "+400d"),
+        ("FAKETIME_DONT_FAKE_MONOTONIC", "1"),
+    ];
+    rack.hosts[0]
+        .environment
+        .extend(clock.map(|(name, value)| (name.to_owned(), value.to_owned())));
+    daemons.push(Daemon::start_ready(&rack.hosts[0])?);
+
     let [first, second] = [&rack.hosts[0], &rack.hosts[1]];
     write(first, "a", "encrypted")?;
     in_shop(first, "lxc replicator run dr")?;
@@ -54,6 +69,7 @@ fn a_flood_of_rounds_and_deletions_leaves_the_history_unchanged() -> Result<()> 
     second
         .sh(&format!("TZ=UTC lxc project promote-replica shop --force --at '{}'", date.trim()))?;
     assert_eq!(read(second, "b")?, "one\none\n");
+    assert_eq!(in_shop(second, "lxc replicator list -f csv")?, "");
     rack.finish()
 }
 
@@ -87,9 +103,15 @@ fn a_standby_only_accepts_what_its_project_allows() -> Result<()> {
     let (rack, _daemons) = filled("sites-limits", ["dir", "dir"])?;
     let [first, second] = [&rack.hosts[0], &rack.hosts[1]];
 
+    in_shop(first, "lxc config set web security.nesting=true")?;
+    refused(in_shop(first, "lxc replicator run dr"), "restricted.containers.nesting")?;
+    refused(second.sh("lxc project replica-status shop"), "restricted.containers.nesting")?;
+    in_shop(first, "lxc config unset web security.nesting; lxc replicator run dr")?;
+    second.sh("lxc project replica-status shop")?;
+
     in_shop(first, "lxc init demo:busybox root -c security.privileged=true")?;
     refused(in_shop(first, "lxc replicator run dr"), "restricted.containers.privilege")?;
-    refused(first.sh("lxc project switchover a:shop b:"), "\"root\" has no copy")?;
+    refused(first.sh("lxc project switchover a:shop b:"), "restricted.containers.privilege")?;
     refused(first.sh("lxc project replica-status shop"), "restricted.containers.privilege")?;
 
     second.sh("lxc project set shop restricted.containers.privilege=allow limits.instances=2")?;

@@ -93,6 +93,8 @@ fn a_stack_arrives_with_its_network_and_its_route() -> Result<()> {
 
     refused(first.sh("lxc project switchover a:shop b:"), "has no ingress")?;
     second.sh("lxc ingress create public 10.0.0.51; lxc project drill shop")?;
+    refused(second.sh("lxc project replica-status shop"), "restricted.ingress.access")?;
+    second.sh("lxc project set shop restricted.ingress.access=public restricted.ingress.domains=store.test")?;
     let output = first.sh("lxc project switchover a:shop b: 2>&1")?;
     ensure!(output.contains("store.test"), "{output}");
 
@@ -100,6 +102,7 @@ fn a_stack_arrives_with_its_network_and_its_route() -> Result<()> {
     wait_until("the route", LIMIT, || {
         first.sh("curl -sf -H 'Host: store.test' 10.0.0.51/row | grep sold").ok()
     })?;
+    first.sh("lxc project switchover b:shop a:")?;
     rack.finish()
 }
 
