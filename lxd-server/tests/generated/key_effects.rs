@@ -24,7 +24,7 @@ const DAEMON: [&str; 11] = [
     "workloads/src",
 ];
 /// The files of shared-api with functions that read keys for the daemon.
-const ACCESSORS: [&str; 26] = [
+const ACCESSORS: [&str; 27] = [
     "autorestart.rs",
     "dependencies.rs",
     "dns_aliases.rs",
@@ -49,11 +49,12 @@ const ACCESSORS: [&str; 26] = [
     "route/mod.rs",
     "scheduled.rs",
     "separation.rs",
+    "sites.rs",
     "start_protection.rs",
     "target.rs",
 ];
 /// The files of shared-api with constants for the names of keys.
-const CONSTANTS: [&str; 25] = [
+const CONSTANTS: [&str; 26] = [
     "../instances/identity.rs",
     "acme.rs",
     "hosts.rs",
@@ -77,6 +78,7 @@ const CONSTANTS: [&str; 25] = [
     "separation.rs",
     "server.rs",
     "shared_network.rs",
+    "sites.rs",
     "target.rs",
     "ovn.rs",
 ];

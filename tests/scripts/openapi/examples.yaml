@@ -28,11 +28,13 @@ objects:
   /1.0/auth/identity-provider-groups: {}
   /1.0/backup-targets: {url: /var/backups, secrets: {password: the password of the test}}
   /1.0/cluster/groups: {}
+  /1.0/cluster/links: {}
   /1.0/notification-targets: {type: webhook, config: {url: "http://127.0.0.1:9"}}
   /1.0/placement-groups: {config: {policy: spread, rigor: strict}}
   /1.0/profiles: {}
   /1.0/projects: {}
   /1.0/protection/policies: {}
+  /1.0/replicators: {config: {cluster: one, schedule: "@never"}}
 
 # Valid bodies by operationId, for the requests that neither create, replace nor rename one of these objects.
 bodies:
@@ -59,6 +61,8 @@ bodies:
   post_storage_pools_name_volumes: {name: two, type: custom}
   put_instances: {state: {action: stop}}
   put_instances_name_state: {action: restart, force: true}
+  put_projects_name_state: {replica_mode: leader}
+  put_replicators_name_state: {action: start}
   put_warnings_id: {status: acknowledged}
   patch_warnings_id: {status: acknowledged}
 

@@ -48,9 +48,18 @@ pub struct Delay {
 
 impl Delay {
     /// Delays each packet that the host sends to the switch.
-    pub fn begin(host: &Host, delay: Duration) -> Result<Self> {
+    pub(super) fn begin(host: &Host, delay: Duration) -> Result<Self> {
+        Self::in_chain(host, "OUTPUT -o eth0", delay)
+    }
+
+    /// Delays each packet that the host receives. At the sender, TCP would wait for its queued packets, which limits the rate.
+    pub fn incoming(host: &Host, delay: Duration) -> Result<Self> {
+        Self::in_chain(host, "INPUT -i eth0", delay)
+    }
+
+    fn in_chain(host: &Host, chain: &str, delay: Duration) -> Result<Self> {
         let queue = host.namespace().enter_network(open)?;
-        host.sh("iptables -A OUTPUT -o eth0 -j NFQUEUE --queue-num 0")?;
+        host.sh(&format!("iptables -A {chain} -j NFQUEUE --queue-num 0"))?;
         let stop = Arc::new(AtomicBool::new(false));
         let stopped = stop.clone();
         let thread = thread::spawn(move || release(&queue, delay, &stopped));

@@ -155,7 +155,7 @@ members: Array<string>, name: string, };
 /**
  * The kind of a problem. Its name in JSON never changes.
  */
-export type Code = "no-quorum" | "cluster-restarted" | "member-offline" | "member-unreachable" | "member-evacuated" | "member-outdated" | "member-removed" | "daemon-stopped" | "address-unavailable" | "connection-failed" | "clock-skewed" | "certificate-expiring" | "domain-certificate-failing" | "database-failed" | "database-lagging" | "database-disk-full" | "database-patch-ignored" | "task-failing" | "task-panicked" | "pool-unavailable" | "pool-full" | "size-not-enforced" | "image-unavailable" | "unknown-data" | "unknown-containers" | "network-unavailable" | "network-not-encrypted" | "tunnel-broken" | "ovn-unavailable" | "firewall-blocking" | "traffic-dropped" | "directory-inaccessible" | "floating-address-unavailable" | "ingress-unavailable" | "route-unavailable" | "ingress-certificate-failing" | "address-without-dhcp" | "forward-fragile" | "instance-unavailable" | "instance-not-running" | "instance-start-failed" | "instance-crashed" | "instance-restarted" | "instance-unhealthy" | "scheduled-run-failed" | "instance-paused" | "instance-not-confined" | "hypervisor-missing" | "identity-duplicated" | "placement-violated" | "placement-group-missing" | "instance-not-protected" | "instance-failed-over" | "original-kept" | "failover-impossible" | "failover-pending" | "failover-waiting" | "failover-suspended" | "backup-missing" | "backup-failing" | "backup-target-failing" | "notification-failing" | "notification-rejected" | "key-without-effect" | "apparmor-disabled" | "not-checked" | "other";
+export type Code = "no-quorum" | "cluster-restarted" | "member-offline" | "member-unreachable" | "member-evacuated" | "member-outdated" | "member-removed" | "daemon-stopped" | "address-unavailable" | "connection-failed" | "clock-skewed" | "certificate-expiring" | "domain-certificate-failing" | "database-failed" | "database-lagging" | "database-disk-full" | "database-patch-ignored" | "task-failing" | "task-panicked" | "pool-unavailable" | "pool-full" | "size-not-enforced" | "image-unavailable" | "unknown-data" | "unknown-containers" | "network-unavailable" | "network-not-encrypted" | "tunnel-broken" | "ovn-unavailable" | "firewall-blocking" | "traffic-dropped" | "directory-inaccessible" | "floating-address-unavailable" | "ingress-unavailable" | "route-unavailable" | "ingress-certificate-failing" | "address-without-dhcp" | "forward-fragile" | "instance-unavailable" | "instance-not-running" | "instance-start-failed" | "instance-crashed" | "instance-restarted" | "instance-unhealthy" | "scheduled-run-failed" | "instance-paused" | "instance-not-confined" | "hypervisor-missing" | "identity-duplicated" | "placement-violated" | "placement-group-missing" | "instance-not-protected" | "instance-failed-over" | "original-kept" | "failover-impossible" | "failover-pending" | "failover-waiting" | "failover-suspended" | "replication-failing" | "backup-missing" | "backup-failing" | "backup-target-failing" | "notification-failing" | "notification-rejected" | "key-without-effect" | "apparmor-disabled" | "not-checked" | "other";
 
 /**
  * The description of a key. Its texts are Markdown.
@@ -178,6 +178,15 @@ export type DomainCertificateDetails = { fingerprint: string, issuer: string, ex
  * Whether an operator has provided it, so that it is not renewed.
  */
 uploaded: boolean, };
+
+/**
+ * The result of a drill.
+ */
+export type Drill = { date: string,
+/**
+ * Empty if it has passed.
+ */
+error: string, };
 
 /**
  * The name and the effect of an entitlement.
@@ -1231,6 +1240,10 @@ project?: string, };
  */
 export type Project = { config: { [key in string]: string }, description: string, name: string,
 /**
+ * `leader` or `standby` if the project is replicated between two sites.
+ */
+replica_mode?: string,
+/**
  * URLs of the objects in the project.
  */
 used_by: Array<string>, };
@@ -1271,6 +1284,14 @@ last_test: Moment | null,
  * Failed and late backups, tests and prunes, and keys that cannot take effect.
  */
 backup_problems: Array<string>,
+/**
+ * Its copy at the standby site, if its project is replicated.
+ */
+standby?: Moment | null,
+/**
+ * The problems of that copy, and of the replication of its project.
+ */
+standby_problems?: Array<string>,
 /**
  * The paths of the host that its disks use. Snapshots, replicas and backups do not contain them.
  */
@@ -1399,6 +1420,31 @@ age: number | null,
 error: string, };
 
 /**
+ * The replication of a project, as one of its two sites knows it.
+ */
+export type Replication = {
+/**
+ * `leader` or `standby`.
+ */
+mode: string,
+/**
+ * A number that each promotion increases.
+ */
+generation: number,
+/**
+ * The name of the link to the other site.
+ */
+link: string, copies: Array<StandbyCopy>,
+/**
+ * The problems that concern no single copy.
+ */
+problems: Array<string>,
+/**
+ * The objects that a promotion of this standby would lack.
+ */
+obstacles: Array<string>, last_drill: Drill | null, };
+
+/**
  * The sender of the request that caused an event.
  */
 export type Requestor = { username: string,
@@ -1481,6 +1527,23 @@ token: string, expires_at: string, read_only: boolean, };
 export type Severity = "low" | "moderate" | "high";
 
 /**
+ * The copy of an instance or a volume at the standby.
+ */
+export type StandbyCopy = { name: string, is_volume: boolean,
+/**
+ * The time up to which it has all data, unless it is incomplete.
+ */
+current: Moment | null,
+/**
+ * Whether a promotion starts it.
+ */
+starts: boolean,
+/**
+ * Whether the leader no longer has the original.
+ */
+deleted: boolean, problem: string, };
+
+/**
  * The status of a warning.
  */
 export type Status = "new" | "acknowledged" | "resolved";
@@ -1523,7 +1586,7 @@ mistake: Answer,
  */
 loss_of_host: Answer,
 /**
- * Whether it has a backup outside of the cluster.
+ * Whether it has a backup or a standby outside of the cluster.
  */
 loss_of_cluster: Answer, };
 

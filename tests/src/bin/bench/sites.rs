@@ -20,7 +20,12 @@ use tests::{
 
 use crate::{meter::pause, report::Report, rows::Row, ssh};
 
-const ROUNDS: [Row; 4] = [Row::SiteBytes, Row::SiteBytesBack, Row::SiteRound, Row::SiteRoundLink];
+const ROUNDS: [Row; 4] = [
+    Row::SecondSiteBytes,
+    Row::SecondSiteBytesBack,
+    Row::SecondSiteRound,
+    Row::SecondSiteRoundLink,
+];
 const POOL: &str = "btrfs size=6GiB";
 const BYTES_PER_SECOND: f64 = 20e6 / 8.0;
 const ONE_WAY: Duration = Duration::from_millis(25);
@@ -57,17 +62,17 @@ const DATABASE: &str = r#"
 "#;
 
 pub(crate) fn run(flavour: Flavour, report: &mut Report) -> Result<()> {
-    if report.includes(&ROUNDS) {
-        rounds(flavour, report)?;
+    for places in report.sizes(&ROUNDS) {
+        rounds(flavour, places, report)?;
     }
-    if report.includes(&[Row::SiteAge, Row::SiteOutage]) {
+    if report.includes(&[Row::SecondSiteAge, Row::SecondSiteOutage]) {
         stack(flavour, report)?;
     }
     Ok(())
 }
 
-/// Measures rounds after changes at random places of a large file.
-fn rounds(flavour: Flavour, report: &mut Report) -> Result<()> {
+/// Measures rounds after changes at a number of random places in a large file.
+fn rounds(flavour: Flavour, places: u32, report: &mut Report) -> Result<()> {
     let rack = Rack::new("bench-sites", flavour, 2)?;
     let _daemons = sites::form(&rack, [POOL; 2])?;
     let [first, second] = [&rack.hosts[0], &rack.hosts[1]];
@@ -78,12 +83,12 @@ fn rounds(flavour: Flavour, report: &mut Report) -> Result<()> {
         ssh::start(&rack)?,
         second.address
     );
+    let bytes = 1_000_000 * CHANGED / places;
     let change = format!(
-        "for block in $(shuf -i 0-{} -n {}); do
-            dd if=/dev/urandom of={volume}/large bs=100000 seek=$block count=1 conv=notrunc status=none
+        "for block in $(shuf -i 0-{} -n {places}); do
+            dd if=/dev/urandom of={volume}/large bs={bytes} seek=$block count=1 conv=notrunc iflag=fullblock status=none
         done; sync -f {volume}",
-        10 * size - 1,
-        10 * CHANGED
+        size * places / CHANGED - 1
     );
 
     in_shop(
@@ -98,20 +103,20 @@ fn rounds(flavour: Flavour, report: &mut Report) -> Result<()> {
     first.sh(&change)?;
     let ours = transfer(second, || in_shop(first, "lxc replicator run dr"))?;
     let plain = transfer(second, || first.sh(&rsync))?;
-    report.add(flavour, Row::SiteBytes, ours.megabytes);
-    report.add_plain(Row::SiteBytes, 0, plain.megabytes);
+    report.add_at(flavour, Row::SecondSiteBytes, places, Some(ours.megabytes));
+    report.add_plain(Row::SecondSiteBytes, places, plain.megabytes);
     for (row, seconds) in [
-        (Row::SiteRound, plain.seconds),
-        (Row::SiteRoundLink, 1e6 * f64::from(CHANGED) / BYTES_PER_SECOND),
+        (Row::SecondSiteRound, plain.seconds),
+        (Row::SecondSiteRoundLink, 1e6 * f64::from(CHANGED) / BYTES_PER_SECOND),
     ] {
-        report.add(flavour, row, ours.seconds);
-        report.add_plain(row, 0, seconds);
+        report.add_at(flavour, row, places, Some(ours.seconds));
+        report.add_plain(row, places, seconds);
     }
 
     second.sh(&format!("lxc project promote-replica shop --force; {change}"))?;
     first.sh("lxc project demote-replica shop")?;
     let back = transfer(first, || in_shop(second, "lxc replicator run dr"))?;
-    report.add(flavour, Row::SiteBytesBack, back.megabytes);
+    report.add_at(flavour, Row::SecondSiteBytesBack, places, Some(back.megabytes));
     rack.finish()
 }
 
@@ -126,7 +131,7 @@ fn stack(flavour: Flavour, report: &mut Report) -> Result<()> {
     registry.add_remote(first, "hub")?;
 
     fs::write(first.folder.join("home/compose.yaml"), STACK)?;
-    let in_volume = format!("cd {POOL_PATH}/custom/shop_store*rows");
+    let in_volume = format!("cd {POOL_PATH}/custom/shop_*rows");
     in_shop(
         first,
         &format!(
@@ -143,7 +148,7 @@ fn stack(flavour: Flavour, report: &mut Report) -> Result<()> {
         first.sh(&format!("{in_volume}; touch end"))?;
         database.join().expect("the database does not panic").and(age)
     })?;
-    report.add(flavour, Row::SiteAge, age);
+    report.add(flavour, Row::SecondSiteAge, age);
 
     let ask = |host: &Host| {
         in_shop(host, "lxc compose -p store exec -T web wget -T 1 -qO- http://db/time")
@@ -158,7 +163,7 @@ fn stack(flavour: Flavour, report: &mut Report) -> Result<()> {
         let outage = last.elapsed();
         switchover.join().expect("the client does not panic").map(|_| outage)
     })?;
-    report.add(flavour, Row::SiteOutage, outage.as_secs_f64());
+    report.add(flavour, Row::SecondSiteOutage, outage.as_secs_f64());
     rack.finish()
 }
 
@@ -192,7 +197,7 @@ fn transfer(receiver: &Host, work: impl FnOnce() -> Result<String>) -> Result<Tr
 fn slow_down(rack: &Rack) -> Result<Vec<Delay>> {
     let slow = |host: &Host| {
         host.sh("tc qdisc add dev eth0 root tbf rate 20mbit burst 64kb latency 100ms")?;
-        Delay::begin(host, ONE_WAY)
+        Delay::incoming(host, ONE_WAY)
     };
     rack.hosts.iter().map(slow).collect()
 }

@@ -148,12 +148,12 @@ pub(crate) enum Row {
     ProtectedDirWriteP99,
     ProtectedDirMemory,
     // Second site
-    SiteAge,
-    SiteBytes,
-    SiteBytesBack,
-    SiteRound,
-    SiteRoundLink,
-    SiteOutage,
+    SecondSiteAge,
+    SecondSiteBytes,
+    SecondSiteBytesBack,
+    SecondSiteRound,
+    SecondSiteRoundLink,
+    SecondSiteOutage,
     // Ingress
     IngressRouteFailures,
     IngressRenewalFailures,

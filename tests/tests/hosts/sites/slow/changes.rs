@@ -13,7 +13,7 @@ use crate::sites::{FILL, filled, rack, read, states, write};
 
 /// Commands that give a copy other files, another place or another name.
 const CHANGES: [&str; 7] = [
-    "lxc restore web old",
+    "lxc restore web old --disk-volumes root",
     "lxc storage volume restore data files manual",
     "lxc rebuild --empty web",
     "lxc backup restore offsite web --replace",
@@ -86,9 +86,10 @@ fn a_volume_that_takes_the_name_of_another_one_arrives_whole() -> Result<()> {
     let [first, second] = [&rack.hosts[0], &rack.hosts[1]];
     in_shop(first, "lxc storage volume create data more; lxc storage volume attach data more web /more
         lxc exec web -- sh -c 'echo more >/more/state'; lxc stop web --force; lxc replicator run dr")?;
-    let exchange =
-        "lxc storage volume rename data files spare; lxc storage volume rename data more files
-        lxc storage volume rename data spare more";
+    let exchange = "lxc config device remove web files more
+        lxc storage volume rename data files spare; lxc storage volume rename data more files
+        lxc storage volume rename data spare more
+        for name in files more; do lxc storage volume attach data $name web /$name; done";
     let both = format!("cd {POOL_PATH}/custom; cat shop_files/state shop_more/state");
 
     for host in [first, second] {
@@ -105,7 +106,7 @@ fn a_restored_copy_is_not_promoted_without_force() -> Result<()> {
     let first = &rack.hosts[0];
     in_shop(first, "lxc snapshot b:web old")?;
     write(first, "a", "two")?;
-    in_shop(first, "lxc project demote-replica a:shop; lxc restore b:web old")?;
+    in_shop(first, "lxc project demote-replica a:shop; lxc restore b:web old --disk-volumes root")?;
 
     refused(first.sh("lxc project promote-replica b:shop"), "was changed at this site")?;
     first.sh("lxc project promote-replica a:shop; lxc project switchover a:shop b:")?;

@@ -87,7 +87,7 @@ fn a_stack_arrives_with_its_network_and_its_route() -> Result<()> {
         first,
         "cd; lxc compose up --detach
         lxc compose exec -T db sh -c 'echo sold >/data/row'
-        lxc ingress route create public store.test $(lxc list db -c n -f csv):80 tls=none
+        lxc ingress route create public store.test $(lxc list db -c n -f csv):80 tls=off
         lxc replicator run dr",
     )?;
 
