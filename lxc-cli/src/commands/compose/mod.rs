@@ -12,7 +12,7 @@ mod listeners;
 mod lock;
 mod logs;
 mod ls;
-mod network;
+pub(crate) mod network;
 mod one_offs;
 mod origin;
 mod outdated;

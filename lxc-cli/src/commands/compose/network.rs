@@ -1,5 +1,6 @@
 //! The bridge of a stack with its ACL, and the forward of its floating address.
 
+use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 
 use compose::plan::Networks;
@@ -7,18 +8,40 @@ use compose::{Site, names, traffic};
 use shared_api::config::Map;
 use shared_api::config::device::get;
 use shared_api::config::stack::{converted_ports, published};
-use shared_api::instances::InstanceFull;
+use shared_api::instances::{Instance, InstanceFull};
 use shared_api::networks::{
     Network, NetworkAcl, NetworkAclPut, NetworkAclsPost, NetworkForward, NetworkForwardPut,
     NetworkForwardsPost, NetworksPost,
 };
 use shared_api::paths;
+use shared_api::placement::PlacementGroup;
 
 use super::shared_networks;
 use super::stack::{Stack, is_retired};
+use crate::client::Client;
 
 /// The key of the placement group with the floating address.
 pub(super) const ADDRESS: &str = "user.compose.address";
+
+/// Returns the stacks of a project whose addresses have no forward on this server, with these addresses.
+pub(crate) async fn unpublished(client: &Client, project: &str) -> anyhow::Result<Map> {
+    let url = |path: &str| paths::with_query(path, &[("project", project), ("recursion", "1")]);
+    let groups: Vec<PlacementGroup> = client.get(&url(paths::PLACEMENT_GROUPS)).await?;
+    let claims =
+        groups.into_iter().filter_map(|mut own| Some((own.name, own.config.remove(ADDRESS)?)));
+    let mut missing = Map::from_iter(claims);
+    if missing.is_empty() {
+        return Ok(missing);
+    }
+
+    let instances: Vec<Instance> = client.get(&url(paths::INSTANCES)).await?;
+    let nics = instances.iter().filter_map(|own| get(own.devices.get(names::NIC)?, "network"));
+    for network in BTreeSet::from_iter(nics) {
+        let all: Vec<NetworkForward> = client.get(&url(&paths::network_forwards(network))).await?;
+        missing.retain(|_, address| all.iter().all(|own| own.listen_address != *address));
+    }
+    Ok(missing)
+}
 
 /// Returns the name of the bridge and the ACL that are created for a stack.
 pub(super) fn own_name(stack: &Stack) -> String {

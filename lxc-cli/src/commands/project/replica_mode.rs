@@ -14,6 +14,7 @@ use shared_api::{extensions, paths};
 use super::replica_status;
 use crate::client::Client;
 use crate::commands::backup::time;
+use crate::commands::compose::network;
 use crate::context::Context;
 use crate::table::Format;
 
@@ -170,6 +171,11 @@ impl Site {
         if !hosts.is_empty() {
             ctx.ui
                 .note(format_args!("Point these DNS names to this site: {}", hosts.join(", ")))?;
+        }
+        for (stack, address) in network::unpublished(&self.client, &self.project).await? {
+            ctx.ui.remark(format_args!(
+                "This site lacks the address {address} of stack {stack}; publish it with \"lxc compose up --address\""
+            ))?;
         }
         Ok(())
     }

@@ -43,7 +43,7 @@ use lxd_member::db::tables::sites::{self, Phase, Site};
 use lxd_member::error::{Error, Result};
 use lxd_member::operations::NewOperation;
 use lxd_resources::model::projects::{self, DEFAULT};
-use shared_api::config::project::{PROFILES, VOLUMES, has};
+use shared_api::config::project::{VOLUMES, has};
 
 /// Returns an error if a client may not change the data of a project, because the other site runs it.
 pub async fn require_writable(ctx: &Context, project: &str) -> Result<()> {
@@ -55,27 +55,32 @@ pub async fn require_writable(ctx: &Context, project: &str) -> Result<()> {
     }
 }
 
-/// Returns a project that shares no profiles and volumes. Its link would reach them, and its demotion would not stop
-/// their users.
+/// Returns a project that shares no volumes. Its link would reach them, and its demotion would not stop their users.
 fn find_separate(tx: &mut Tx<'_>, name: &str) -> Result<Project> {
     let project = projects::find(tx, name)?;
-    let shared = |one: &Project| [PROFILES, VOLUMES].into_iter().find(|key| !has(&one.config, key));
-    if let Some(feature) = shared(&project) {
+    if !has(&project.config, VOLUMES) {
         return Err(Error::invalid(format_args!(
-            "Project \"{name}\" can only be replicated with {feature}=true"
+            "Project \"{name}\" can only be replicated with {VOLUMES}=true"
         )));
     }
 
+    match guest(tx, name, VOLUMES)? {
+        Some(other) => Err(Error::invalid(format_args!(
+            "Project \"{name}\" cannot be replicated while the instances of \"{other}\" share its volumes"
+        ))),
+        None => Ok(project),
+    }
+}
+
+/// Returns another project whose instances use the objects of this one, because it lacks a feature.
+fn guest(tx: &mut Tx<'_>, name: &str, feature: &str) -> Result<Option<String>> {
     let others = if name == DEFAULT { project_table::list(tx)? } else { Vec::new() };
-    for other in others.iter().filter(|other| shared(other).is_some()) {
+    for other in others.into_iter().filter(|other| !has(&other.config, feature)) {
         if !instances::in_project(tx, &other.name)?.is_empty() {
-            return Err(Error::invalid(format_args!(
-                "Project \"{name}\" cannot be replicated while the instances of \"{}\" share its profiles or volumes",
-                other.name
-            )));
+            return Ok(Some(other.name));
         }
     }
-    Ok(project)
+    Ok(None)
 }
 
 /// Changes the state of a project that has a replica mode.

@@ -306,7 +306,7 @@ fn with_own_pools(
 /// Returns the pool for data from a pool of the leader: its namesake, that of the profile `default`, or the only one.
 fn own_pool(tx: &mut Tx<'_>, project: &str, former: &str) -> Result<String> {
     let all = Vec::from_iter(POOLS.list(tx)?.into_iter().map(|pool| pool.name));
-    let home = projects::id(tx, project)?;
+    let home = projects::home(tx, project)?.id;
     let devices = profiles::by_name(tx, home, DEFAULT)?.unwrap_or_default().devices;
     let usual = device::root(&devices).ok().and_then(|(_, root)| root.get("pool"));
 

@@ -4,7 +4,7 @@ use super::pass::{self, Occasion};
 use super::unit::{self, Unit};
 use super::{answers, history, mode_changed, rehearsal, shared};
 use crate::instances::standby::hear_rival;
-use crate::instances::{self, state};
+use crate::instances::{self, outages, state};
 use crate::volumes::{self, CUSTOM, NamedVolume};
 use base::failpoint::reached;
 use base::id::{InstanceId, MemberId, VolumeId};
@@ -25,6 +25,11 @@ use serde::{Deserialize, Serialize};
 use shared_api::paths;
 use shared_api::volumes::VolumePost;
 use std::collections::BTreeSet;
+use std::time::Duration;
+use tokio::time::sleep;
+
+/// The pause between two looks at the instances that wait for others.
+const POLL: Duration = Duration::from_millis(50);
 
 /// A request to take a step for a project.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -59,7 +64,8 @@ pub async fn serve(ctx: &Context, Order { project, step }: Order) -> Result<Vec<
         Step::Stop => stop(ctx, &project).boxed().await,
         Step::Start => {
             hear_rival(ctx, &project, None);
-            start(ctx, &project).boxed().await
+            start(ctx, &project).boxed().await?;
+            await_running(ctx, &project).await
         }
         Step::Give { volume, to } => give(ctx, &project, volume, to).boxed().await,
         Step::Settle(at) => return settle(ctx, &project, at).boxed().await,
@@ -123,6 +129,26 @@ pub(super) async fn start(ctx: &Context, project: &str) -> Result<()> {
         false => Err(mode_changed()),
     });
     started.and(recorded.await)
+}
+
+/// Waits until no instance of a project waits for another one. The task for passes may have begun their starts.
+async fn await_running(ctx: &Context, project: &str) -> Result<()> {
+    let rows = ctx.db.read(|tx| table::in_project(tx, project)).await?;
+    loop {
+        // A long wait has a reason, like a failed start.
+        let reasons = outages::reasons(ctx);
+        if let Some((row, reason)) = rows.iter().find_map(|row| Some((row, reasons.get(&row.id)?)))
+        {
+            return Err(Error::invalid(format_args!(
+                "Instance \"{}\" does not run: {reason}",
+                row.name
+            )));
+        }
+        if rows.iter().all(|row| outages::waiting(ctx, row.id).is_none()) {
+            return Ok(());
+        }
+        sleep(POLL).await;
+    }
 }
 
 fn due_starts(tx: &mut Tx<'_>, project: &str, node: MemberId) -> Result<Vec<InstanceId>> {

@@ -1,5 +1,6 @@
 //! The profiles, groups, networks and ACLs that the instances of a round need. A link never deletes one.
 
+use super::guest;
 use crate::instances::standby;
 use crate::placement_groups;
 use crate::profiles::{self, Values};
@@ -10,7 +11,8 @@ use lxd_member::db::Tx;
 use lxd_member::db::tables::objects::NETWORKS;
 use lxd_member::db::tables::scope::{Scope, name_of};
 use lxd_member::db::tables::{
-    network_acls, placement_groups as group_table, profiles as profile_table, references,
+    network_acls, placement_groups as group_table, profiles as profile_table,
+    projects as project_table, references,
 };
 use lxd_member::error::{Error, Result};
 use lxd_resources::everywhere;
@@ -21,6 +23,7 @@ use lxd_resources::networks::{Networks, acls};
 use serde::{Deserialize, Serialize};
 use shared_api::config::device::{self, get};
 use shared_api::config::network::DEFAULT_TYPE;
+use shared_api::config::project::{PROFILES, has};
 use shared_api::config::restrictions::{CheckedObject, Former};
 use shared_api::config::sites::keep_site_keys;
 use shared_api::config::{Devices, Map, ovn, placement, stack};
@@ -43,12 +46,15 @@ pub(super) struct Surroundings {
     networks: Vec<NetworksPost>,
     groups: Vec<PlacementGroupsPost>,
     pub profiles: Vec<ProfilesPost>,
+    /// The mark of a project that was created for a stack.
+    mark: Option<String>,
 }
 
 impl Surroundings {
     /// Reads the objects. Of the networks that all projects share, only the bridges of stacks belong to a project.
     pub(super) fn read(tx: &mut Tx<'_>, project: &str, instances: &[Expanded]) -> Result<Self> {
-        let mut all = Self::default();
+        let mark = projects::find(tx, project)?.config.remove(stack::MARK);
+        let mut all = Self { mark, ..Self::default() };
         let rows = Vec::from_iter(instances.iter().map(|instance| instance.row.clone()));
         let used = UsedProfiles::read(tx, &rows)?;
         for profile in rows.iter().flat_map(|row| used.of(row)) {
@@ -87,10 +93,26 @@ impl Surroundings {
         for group in &self.groups {
             apply_group(ctx, place, group).boxed().await?;
         }
-        for profile in &self.profiles {
-            apply_profile(ctx, place, &scope, profile).boxed().await?;
+
+        // A link has no say in the profiles of other projects.
+        let project = ctx.db.read(|tx| projects::find(tx, place.project)).await?;
+        let guest = ctx.db.read(|tx| guest(tx, place.project, PROFILES)).await?;
+        if has(&project.config, PROFILES) && guest.is_none() {
+            for profile in &self.profiles {
+                apply_profile(ctx, place, &scope, profile).boxed().await?;
+            }
         }
-        Ok(())
+
+        let Some(mark) = self.mark.as_ref().filter(|_| !project.config.contains_key(stack::MARK))
+        else {
+            return Ok(());
+        };
+        let marked = ctx.db.write_idempotent(|tx| {
+            let mut found = projects::find(tx, place.project)?;
+            found.config.insert(stack::MARK.to_owned(), mark.clone());
+            project_table::update(tx, &found)
+        });
+        marked.await.map(drop)
     }
 
     fn read_networks(&mut self, tx: &mut Tx<'_>, project: &str, all: &[Devices]) -> Result<()> {

@@ -150,9 +150,8 @@ fn stack(flavour: Flavour, report: &mut Report) -> Result<()> {
     })?;
     report.add(flavour, Row::SecondSiteAge, age);
 
-    let ask = |host: &Host| {
-        in_shop(host, "lxc compose -p store exec -T web wget -T 1 -qO- http://db/time")
-    };
+    let ask =
+        |host: &Host| in_shop(host, "lxc compose -p store exec -T web wget -qO- http://db/time");
     let outage = thread::scope(|scope| {
         let switchover = scope.spawn(|| first.sh("lxc project switchover a:shop b:"));
         let mut last = Instant::now();

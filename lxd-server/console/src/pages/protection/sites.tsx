@@ -83,7 +83,7 @@ function Verdict({ state, isChecked }: { state: Replication; isChecked: boolean 
 function oldest({ copies }: Replication): string {
   const wanted = copies.filter(({ deleted }) => !deleted);
   const moments = wanted.flatMap(({ current }) => current ?? []);
-  const [first] = moments.toSorted((one, other) => other.age - one.age);
+  const [first] = [...moments].sort((one, other) => other.age - one.age);
   return first && moments.length === wanted.length ? ageOf(first) : "";
 }
 

@@ -24,6 +24,7 @@ services:
     command: [sh, -c, "touch /data/row; exec httpd -f -h /data"]
     init: true
     volumes: [rows:/data]
+    ports: ["8080:80"]
   web:
     image: shell
     init: true
@@ -81,28 +82,39 @@ fn a_stack_arrives_with_its_network_and_its_route() -> Result<()> {
     registry.push("shell:latest", &Application::busybox(json!({"Cmd": ["sleep", "600"]}))?)?;
     registry.add_remote(first, "hub")?;
 
+    // The stack gets a project that uses the profiles of `default`, and a bridge.
     std::fs::write(first.folder.join("home/compose.yaml"), STACK)?;
-    first.sh("lxc ingress create public 10.0.0.50")?;
-    in_shop(
-        first,
-        "cd; lxc compose up --detach
+    first.sh(
+        "cd; lxc ingress create public 10.0.0.50; lxc compose up --detach --address 10.0.0.60
         lxc compose exec -T db sh -c 'echo sold >/data/row'
-        lxc ingress route create public store.test $(lxc list db -c n -f csv):80 tls=off
-        lxc replicator run dr",
+        lxc ingress route create public store.test db:80 tls=off --project store
+        lxc project create b:store -c replica.cluster=a
+        lxc replicator create dr cluster=b --project store; lxc replicator run dr --project store",
     )?;
 
-    refused(first.sh("lxc project switchover a:shop b:"), "has no ingress")?;
-    second.sh("lxc ingress create public 10.0.0.51; lxc project drill shop")?;
-    refused(second.sh("lxc project replica-status shop"), "restricted.ingress.access")?;
-    second.sh("lxc project set shop restricted.ingress.access=public restricted.ingress.domains=store.test")?;
-    let output = first.sh("lxc project switchover a:shop b: 2>&1")?;
-    ensure!(output.contains("store.test"), "{output}");
+    refused(first.sh("lxc project switchover a:store b:"), "has no ingress")?;
+    second.sh("lxc ingress create public 10.0.0.51; lxc project drill store")?;
+    refused(second.sh("lxc project replica-status store"), "restricted.ingress.access")?;
+    second.sh("lxc project set store restricted.ingress.access=public restricted.ingress.domains=store.test")?;
+    let output = first.sh("lxc project switchover a:store b: 2>&1")?;
+    ensure!(
+        output.contains("store.test") && output.contains("lacks the address 10.0.0.60"),
+        "{output}"
+    );
 
-    in_shop(second, "lxc compose -p store exec -T web wget -qO- http://db/row | grep sold")?;
-    wait_until("the route", LIMIT, || {
-        first.sh("curl -sf -H 'Host: store.test' 10.0.0.51/row | grep sold").ok()
-    })?;
-    first.sh("lxc project switchover b:shop a:")?;
+    second.sh("lxc compose -p store exec -T web wget -qO- http://db/row | grep sold")?;
+    for (command, url) in [
+        ("true", "-H 'Host: store.test' 10.0.0.51"),
+        ("lxc compose up --detach --address 10.0.0.61", "10.0.0.61:8080"),
+    ] {
+        first.sh(&format!("cd; lxc remote switch b; {command}; lxc remote switch local"))?;
+        wait_until(url, LIMIT, || first.sh(&format!("curl -sf -m 2 {url}/row | grep sold")).ok())?;
+    }
+
+    // The other site has no say in the profile that the project shares.
+    second.sh("lxc profile set default limits.processes=500 --project store")?;
+    first.sh("lxc project switchover b:store a:")?;
+    assert_eq!(first.lxc(&["profile", "get", "default", "limits.processes"])?.trim(), "");
     rack.finish()
 }
 
