@@ -4,9 +4,11 @@ import type { Result } from "../state/query";
 import { Loaded } from "../ui/status";
 
 /** Returns a page whose code is only loaded when it opens. */
-export function deferred(load: () => Promise<ComponentType>): ComponentType {
-  return function Deferred(): JSX.Element {
-    const [result, setResult] = useState<Result<ComponentType>>({});
+export function deferred<P extends object>(
+  load: () => Promise<ComponentType<P>>,
+): ComponentType<P> {
+  return function Deferred(props: P): JSX.Element {
+    const [result, setResult] = useState<Result<ComponentType<P>>>({});
     useEffect(() => {
       load().then(
         (data) => setResult({ data }),
@@ -14,6 +16,6 @@ export function deferred(load: () => Promise<ComponentType>): ComponentType {
       );
     }, []);
 
-    return <Loaded result={result}>{(Page) => <Page />}</Loaded>;
+    return <Loaded result={result}>{(Page) => <Page {...props} />}</Loaded>;
   };
 }

@@ -28,10 +28,10 @@ import { Resource } from "../pages/resources/pages";
 import { placementGroups } from "../pages/resources/placement/page";
 import { profiles, projects } from "../pages/resources/projects";
 import { pools, volumes } from "../pages/resources/storage";
-import { SettingsPage } from "../pages/settings/server";
 import { NotFound } from "../ui/layout";
 import { deferred } from "./deferred";
 
+const SettingsPage = deferred(async () => (await import("../pages/settings/server")).SettingsPage);
 const NotificationsPage = deferred(
   async () => (await import("../pages/settings/notifications")).NotificationsPage,
 );
