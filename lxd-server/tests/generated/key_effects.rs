@@ -56,6 +56,7 @@ const ACCESSORS: [&str; 27] = [
 /// The files of shared-api with constants for the names of keys.
 const CONSTANTS: [&str; 26] = [
     "../instances/identity.rs",
+    "sites.rs",
     "acme.rs",
     "hosts.rs",
     "dependencies.rs",
@@ -78,7 +79,6 @@ const CONSTANTS: [&str; 26] = [
     "separation.rs",
     "server.rs",
     "shared_network.rs",
-    "sites.rs",
     "target.rs",
     "ovn.rs",
 ];
@@ -150,10 +150,17 @@ fn readers() -> Vec<BTreeSet<String>> {
 
     let daemon =
         DAEMON.iter().flat_map(|folder| sources(&root.join(folder))).map(|path| code(&path));
-    let accessors = ACCESSORS.into_iter().map(|name| accessor(&shared(name)));
     let settings = shared("setting.rs");
-    let read = |code: String| &parts(&code, &keys) | &named_settings(&code, &settings);
-    daemon.chain(accessors).map(read).collect()
+    let read = |code: &str, keys: &BTreeMap<String, String>| {
+        &parts(code, keys) | &named_settings(code, &settings)
+    };
+
+    // The constants of an accessor's file hide their namesakes.
+    let accessors = ACCESSORS.into_iter().map(|name| {
+        let code = shared(name);
+        read(&accessor(&code), &keys.clone().into_iter().chain(constants(&code)).collect())
+    });
+    daemon.map(|code| read(&code, &keys)).chain(accessors).collect()
 }
 
 /// Returns the keys that the code names as `setting::object::CONSTANT`.

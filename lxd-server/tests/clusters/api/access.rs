@@ -43,7 +43,8 @@ const OF_ALL_PROJECTS: [&str; 14] = [
 const PATHS: &str = concat!(
     include_str!("../../../../shared-api/src/paths.rs"),
     include_str!("../../../../shared-api/src/paths/auth.rs"),
-    include_str!("../../../../shared-api/src/paths/ingress.rs")
+    include_str!("../../../../shared-api/src/paths/ingress.rs"),
+    include_str!("../../../../shared-api/src/paths/sites.rs")
 );
 
 #[tokio::test(flavor = "multi_thread")]

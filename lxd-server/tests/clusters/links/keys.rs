@@ -23,12 +23,15 @@ const PLAIN: &str = "
     volatile.base_image volatile.cloud-init.instance-id volatile.initial_source volatile.member_id
     volatile.uuid volume.block.mount_options volume.snapshots.pattern zfs.pool_name
     io.cache volatile.attached_volumes volatile.hardware.cpu volatile.uuid.generation
-    volatile.hardware.cpu.amd volatile.hardware.cpu.intel
+    volatile.addresses volatile.hardware.cpu.amd volatile.hardware.cpu.intel
     healthcheck.command oci.command oci.dns.domain oci.dns.search oci.entrypoint oci.gid oci.hostname oci.uid
     backups.before.command oci.groups oci.post_start oci.pre_stop
     access.service.headers entrypoints headers.request.* headers.response.* restricted.ingress.domains
     from headers label password server template to token url username
 ";
+
+/// The keys that name a cluster link. It cannot be renamed while they do, but its deletion has to revoke it at any time.
+const CLUSTER_LINKS: [&str; 2] = ["cluster", "replica.cluster"];
 
 /// Returns whether a key with an effect accepts the name of an object.
 fn accepts_name(key: &Key) -> bool {
@@ -71,5 +74,6 @@ fn each_key_that_accepts_a_name_is_a_link_or_plain_text() {
     }
 
     unknown.retain(|name| !PLAIN.split_whitespace().any(|plain| plain == *name));
+    unknown.retain(|name| !CLUSTER_LINKS.contains(name));
     assert!(unknown.is_empty(), "add these keys to LINKS or to PLAIN: {unknown:?}");
 }

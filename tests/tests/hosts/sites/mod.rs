@@ -26,6 +26,9 @@ const FILL: &str = "
 fn a_switchover_moves_the_last_write_and_reverses_the_replicator() -> Result<()> {
     let (rack, _daemons) = filled("sites-switchover", ["dir", "dir"])?;
     let first = &rack.hosts[0];
+    for link in ["a:b", "b:a"] {
+        refused(first.lxc(&["cluster", "link", "rename", link, "new"]), "is in use")?;
+    }
     refused(in_shop(first, "lxc start b:web"), "is a standby")?;
     refused(in_shop(first, "echo x | lxc file push - b:web/x"), "is a standby")?;
     refused(in_shop(first, "lxc project promote-replica b:shop"), "still leads")?;
