@@ -35,10 +35,8 @@ pub fn form(rack: &Rack, pools: [&str; 2]) -> Result<Vec<Daemon>> {
 /// Lets the client of a host know two test clusters as `a` and `b`.
 pub fn add_remotes(client: &Host, first: &Host, second: &Host) -> Result<()> {
     for (name, server) in [("a", first), ("b", second)] {
-        let address = server.address;
-        client.sh(&format!(
-            "lxc remote add {name} {address} --accept-certificate --password sekret"
-        ))?;
+        let token = server.lxc(&["config", "trust", "add", "--name", &client.name, "--quiet"])?;
+        client.lxc(&["remote", "add", name, token.trim()])?;
     }
     Ok(())
 }

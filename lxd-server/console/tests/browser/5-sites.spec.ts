@@ -14,7 +14,7 @@ test("a standby shows its copies, its drill and its problems", async ({ page }) 
   await visit(page, "protection");
   const card = page.locator("section", { hasText: "Second site of remote" });
   await expect(card).toContainText(/Standby.*Replicated.*Never/s);
-  await expect(row(page, "till")).toContainText("Protected");
+  await expect(row(page, "till (remote)")).toContainText("Protected");
 
   await act(card, "Run drill");
   await expect(card).toContainText("Passed", SLOW);
