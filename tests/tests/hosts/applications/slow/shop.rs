@@ -66,7 +66,11 @@ fn the_commands_of_the_guide_work() -> Result<()> {
     let rack = Rack::new("manual-compose", Flavour::Ours, 3)?;
     let _registry = provide_shop(&rack)?;
     let _cluster = cluster::Cluster::form(&rack)?;
-    Page::named("compose")?.run(&rack.hosts)?;
+
+    // In `dir`, each container and each snapshot is a full copy of Debian.
+    let mut page = Page::named("compose")?;
+    page.timeout = 600;
+    page.run(&rack.hosts)?;
     rack.finish()
 }
 
