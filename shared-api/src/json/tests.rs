@@ -118,6 +118,18 @@ fn messages_of_members_keep_their_enums_and_numeric_keys() {
     assert_eq!(read::<Vec<Message>>(&json!(sent).to_string()), sent);
 }
 
+/// With the feature `raw_value`, which axum enables, serde_json parses the text under this name as another document.
+#[test]
+fn documents_within_texts_do_not_escape_the_limit_of_depth() {
+    let wrap = |inner: String, _| {
+        let text = format!("{}{inner}{}", "[".repeat(120), "]".repeat(120));
+        json!({ "$serde_json::private::RawValue": text }).to_string()
+    };
+    let body = (0..3).fold("1".to_owned(), wrap);
+
+    assert!(!matches!(from_request(body.as_bytes()), Ok(Value::Array(_))));
+}
+
 fn read<T: DeserializeOwned>(body: &str) -> T {
     from_request(body.as_bytes()).unwrap()
 }
