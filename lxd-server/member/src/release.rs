@@ -93,3 +93,38 @@ pub fn schema_version() -> u64 {
 pub fn extensions() -> impl Iterator<Item = &'static str> {
     extensions::ALL.iter().copied().chain(IS_NEXT.then_some("next_release"))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tls::fingerprint;
+    use replicated_sqlite::{Connection, Error, OpenOptions};
+
+    /// Members compare their schemas as text, which SQLite rewrites in each `ALTER TABLE`.
+    #[test]
+    fn sqlite_writes_the_same_schema_as_in_release_0_5() {
+        let select = "SELECT sql FROM sqlite_schema WHERE sql IS NOT NULL ORDER BY type, name";
+        let released = "3ea04e7b039298730f33e5efbcc97cdeb6ddf743949273f7e417e7fe5f8132e1";
+
+        assert_eq!(fingerprint(in_release_0_5(select).as_bytes()), released);
+    }
+
+    /// The leader replays the statements of other members, and 0.5 reads devices in this way.
+    #[test]
+    fn sqlite_keeps_the_json_of_a_subquery_as_in_release_0_5() {
+        let select =
+            "SELECT json_object('config', (SELECT json_group_object(key, value) FROM config))";
+
+        assert_eq!(in_release_0_5(select), r#"{"config":{}}"#);
+    }
+
+    /// Returns the texts that a query selects from an empty database of that release.
+    fn in_release_0_5(select: &'static str) -> String {
+        let mut connection = Connection::open(&OpenOptions::new(":memory:")).unwrap();
+        let texts = connection.transaction(|tx| {
+            tx.execute_all(&SCHEMA[..32].concat()).map_err(Error::Sql)?;
+            tx.fetch_all(sqlx::query_scalar::<_, String>(select)).map_err(Error::Sql)
+        });
+        texts.unwrap().concat()
+    }
+}

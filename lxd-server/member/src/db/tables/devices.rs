@@ -57,8 +57,8 @@ impl Tables {
         let Self { table, column } = self;
         format!(
             "(SELECT json_group_object(name, json_object('type', type, 'config',
-                (SELECT json_group_object(key, value) FROM {table}_devices_config
-                WHERE {column}_device_id = {table}_devices.id)))
+                json((SELECT json_group_object(key, value) FROM {table}_devices_config
+                WHERE {column}_device_id = {table}_devices.id))))
             FROM {table}_devices WHERE {column}_id = {table}.id)"
         )
     }
