@@ -1,17 +1,22 @@
 //! Links whose WebSockets end, with a paused clock.
 
+use super::Link;
 use super::connector::{Connector, State};
 use super::wire::{WINDOW_BYTES, Wire};
 use base::limits;
 use futures::StreamExt;
 use futures::channel::mpsc;
 use lxd_member::error::Error;
+use lxd_member::operations::Progress;
 use lxd_member::operations::sockets::{Frame, Socket};
+use std::future::pending;
 use std::io::Cursor;
+use std::time::Duration;
 use tokio::io::{AsyncReadExt, duplex};
 use tokio::sync::watch;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 use tokio_util::io::InspectReader;
+use tokio_util::sync::CancellationToken;
 
 /// Returns both ends of a WebSocket. Each direction ends after this number of frames, and loses the others.
 fn sockets(frames: [usize; 2]) -> [Socket; 2] {
@@ -62,7 +67,7 @@ async fn run(data: &[u8], frames: Vec<[usize; 2]>) -> [Result<Vec<u8>, String>; 
     let (first, to_first) = mpsc::unbounded();
     let (second, to_second) = mpsc::unbounded();
     tokio::spawn(async move {
-        let mut seconds = tokio::time::interval(std::time::Duration::from_secs(1));
+        let mut seconds = tokio::time::interval(Duration::from_secs(1));
         for counts in frames {
             seconds.tick().await;
             let [one, other] = sockets(counts);
@@ -104,4 +109,25 @@ async fn a_side_that_has_never_answered_is_not_awaited() {
         assert_eq!(received.unwrap_err(), "The connection to the other server was lost");
     }
     assert!(started.elapsed().is_zero());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_side_that_has_stopped_reading_reports_its_own_error() {
+    let progress = Progress::detached(CancellationToken::new());
+    let [one, other] = sockets([usize::MAX; 2])
+        .map(|socket| Connector::Waits(futures::stream::iter([socket]).boxed()));
+    let send = async |link: Link| link.send_all(tokio::io::repeat(1)).await;
+    let receive = async |link: Link| {
+        drop(link.rest().await);
+        let closed = link.unless_closed(pending::<()>());
+        timeout(Duration::from_secs(1), closed).await.unwrap_err();
+        Err(Error::invalid("The pool is full"))
+    };
+
+    let (sent, received) = tokio::join!(
+        super::run(one, Duration::ZERO, &progress, send),
+        super::run(other, Duration::ZERO, &progress, receive)
+    );
+    assert_eq!(received.unwrap_err().message, "The pool is full");
+    assert_eq!(sent.unwrap_err().message, "The other server has failed: The pool is full");
 }

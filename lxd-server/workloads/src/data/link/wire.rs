@@ -212,11 +212,7 @@ impl Inbox {
             };
 
             match (Notice::parse(&frame), frame) {
-                (_, Frame::Data(bytes)) => {
-                    if self.pass(&bytes).await.is_err() {
-                        return End::Failed(lost());
-                    }
-                }
+                (_, Frame::Data(bytes)) => self.pass(&bytes).await,
                 (Some(Notice::Read(total)), _) => drop(self.confirm.send_replace(total)),
                 (Some(Notice::Failed(text)), _) => return End::Failed(foreign_error(&text)),
                 _ => return End::Failed(malformed()),
@@ -224,12 +220,14 @@ impl Inbox {
         }
     }
 
-    /// Writes bytes, which are counted even if the future is dropped.
-    async fn pass(&mut self, mut bytes: &[u8]) -> std::io::Result<()> {
+    /// Writes bytes, which are counted even if the future is dropped. Once the work has stopped reading, they are
+    /// discarded, because it still needs the connection for its result.
+    async fn pass(&mut self, mut bytes: &[u8]) {
         while !bytes.is_empty() {
-            self.arrived += self.to.write_buf(&mut bytes).await? as u64;
+            let count = self.to.write(bytes).await.unwrap_or(bytes.len());
+            self.arrived += count as u64;
+            bytes = &bytes[count..];
         }
-        Ok(())
     }
 }
 
