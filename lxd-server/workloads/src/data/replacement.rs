@@ -11,7 +11,7 @@ use super::transfer::{Delivery, fetch_together};
 use base::failpoint::reached;
 use base::id::{InstanceId, SnapshotId, VolumeId};
 use host::storage::volumes::points::keeping_cache;
-use host::storage::volumes::{self, Claim, Exchange, Limits, Quota, Volume, temporary};
+use host::storage::volumes::{self, Claim, Exchange, Limits, Quota, Volume, block, temporary};
 use host::storage::{self, Pool};
 use lxd_member::context::Context;
 use lxd_member::db::tables::replicas;
@@ -142,6 +142,11 @@ impl Replacement {
     /// Checks the received files as those of a root disk.
     pub(crate) async fn check_disk(&self, pool: &Pool, disk: RootDisk, quota: Quota) -> Result<()> {
         disk.check_snapshot(pool, &self.files.volume, &self.files.name, quota).await
+    }
+
+    /// Returns the length of the received disk of a block volume.
+    pub(crate) async fn disk_bytes(&self, pool: &Pool) -> Result<Option<u64>> {
+        block::snapshot_size(pool, &self.files.volume, &self.files.name).await.map_err(error)
     }
 
     /// Returns the names of the temporary snapshots, in the order in which they are received.

@@ -13,7 +13,7 @@ use base::id::{InstanceId, PointId, VolumeId};
 use host::programs::cancellable;
 use host::storage::Pool;
 use host::storage::volumes::points::Staging;
-use host::storage::volumes::{Claim, Limits};
+use host::storage::volumes::{Claim, Limits, block};
 use jiff::Timestamp;
 use lxd_member::access::Caller;
 use lxd_member::context::Context;
@@ -37,6 +37,7 @@ pub(super) struct Arrival {
     pub id: VolumeId,
     /// The point whose files it has.
     pub point: Option<PointId>,
+    is_block: bool,
     files: Replacement,
     pool: Pool,
     claim: Claim,
@@ -61,8 +62,16 @@ pub struct ReplaceCopies {
     point: PointId,
     /// A time before the moment of the point.
     current: Timestamp,
-    volumes: Vec<(VolumeId, Replacement)>,
+    volumes: Vec<Received>,
     instances: Vec<Settings>,
+}
+
+/// The new files of a copy.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+struct Received {
+    id: VolumeId,
+    files: Replacement,
+    disk_bytes: Option<u64>,
 }
 
 impl Arrival {
@@ -120,9 +129,14 @@ impl Arrival {
         let (quota, record) = read.await?;
         let files = Replacement::new::<()>(volume.id, &pool, &volume.on_host(), limit, &[], &[])?;
 
+        // A disk grows with its settings, and then differs from its point.
+        let disk_bytes = block::size(&pool, &volume.on_host()).filter(|_| volume.is_block);
+        let record = record.filter(|record| record.disk_bytes == disk_bytes);
+
         Ok(Self {
             id: volume.id,
             point: record.and_then(|record| record.point),
+            is_block: volume.is_block,
             claim: files.claim(job, &pool).await?,
             files,
             pool,
@@ -147,12 +161,15 @@ impl ReplaceCopies {
         current: Timestamp,
     ) -> Result<Self> {
         let mut action = Self { point, current, volumes: Vec::new(), instances: Vec::new() };
-        for Arrival { id, files, pool, limits, instance, .. } in arrivals {
+        for Arrival { id, is_block, files, pool, limits, instance, .. } in arrivals {
             if let Some((settings, disk)) = instance {
                 files.check_disk(&pool, disk, limits.quota).await?;
                 action.instances.push(settings);
             }
-            action.volumes.push((id, files.checked(&pool).await?.unrecorded()));
+
+            let disk_bytes = if is_block { files.disk_bytes(&pool).await? } else { None };
+            let files = files.checked(&pool).await?.unrecorded();
+            action.volumes.push(Received { id, files, disk_bytes });
         }
         Ok(action)
     }
@@ -169,7 +186,7 @@ impl ReplaceCopies {
             standby::store(tx, *id, *device, saved, description)?;
         }
 
-        for (id, _) in &self.volumes {
+        for Received { id, disk_bytes, .. } in &self.volumes {
             replicas::outdate(tx, *id)?;
             let is_running =
                 self.instances.iter().any(|own| own.id.volume() == *id && own.is_running);
@@ -177,6 +194,7 @@ impl ReplaceCopies {
                 *record = Record {
                     since: record.since,
                     point: Some(self.point),
+                    disk_bytes: *disk_bytes,
                     current: Some(self.current),
                     changed: Some(now),
                     is_running,
@@ -194,7 +212,7 @@ impl ReplaceCopies {
                 Record { since: record.since, is_running: record.is_running, ..Record::default() };
         };
         let marked = ctx.db.write_idempotent(|tx| {
-            self.volumes.iter().try_for_each(|(id, _)| {
+            self.volumes.iter().try_for_each(|Received { id, .. }| {
                 replicas::outdate(tx, *id)?;
                 sites::change_record(tx, *id, incomplete)
             })
@@ -220,7 +238,7 @@ impl Finish for ReplaceCopies {
             ctx.runtime.close_files(*id).await;
         }
 
-        for (_, files) in &self.volumes {
+        for Received { files, .. } in &self.volumes {
             if let Outcome::Impossible(error) = Box::pin(files.clone().finish(ctx)).await? {
                 return self.give_up(ctx, error).await;
             }
@@ -234,7 +252,7 @@ impl Finish for ReplaceCopies {
             stored => stored?,
         }
 
-        for (id, _) in self.volumes.iter().skip(self.instances.len()) {
+        for Received { id, .. } in self.volumes.iter().skip(self.instances.len()) {
             if let Some(volume) = ctx.db.read_local(|tx| volumes::by_id(tx, *id)).await? {
                 restore_size(ctx, &volume).await?;
             }

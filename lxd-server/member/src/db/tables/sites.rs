@@ -68,6 +68,8 @@ pub struct Record {
     pub since: Timestamp,
     /// The point whose files a copy has.
     pub point: Option<PointId>,
+    /// The length of the disk in that point, if the copy is a block volume.
+    pub disk_bytes: Option<u64>,
     /// The time up to which the copy has all data, unless it is incomplete.
     pub current: Option<Timestamp>,
     /// The time at which the present data of a copy has arrived.

@@ -4,6 +4,7 @@ use anyhow::{Result, ensure};
 use tests::{
     cluster,
     daemon::LIMIT,
+    flavour::Flavour,
     sites::{self, POOL_PATH, in_shop},
     wait::wait_until,
 };
@@ -160,5 +161,64 @@ fn the_default_project_is_only_replicated_while_no_other_one_uses_its_volumes() 
     first.sh("lxc delete user --project guest; lxc launch demo:busybox own
         lxc project set b:default replica.cluster=a
         lxc replicator create dr cluster=b; lxc project switchover a:default b:; lxc exec b:own true")?;
+    rack.finish()
+}
+
+#[test]
+fn a_switchover_ends_the_sftp_sessions_of_a_stopped_instance() -> Result<()> {
+    let (rack, _daemons) = filled("sites-sftp", ["dir", "dir"])?;
+    let first = &rack.hosts[0];
+    in_shop(first, "lxc stop web --force; mkdir /run/web")?;
+    let words = ["file", "mount", "web/", "/run/web", "--project", "shop"];
+    let mut mount = first.spawn(&mut first.client(Flavour::Ours, &words)?)?;
+    wait_until("the directory is mounted", LIMIT, || first.sh("mountpoint -q /run/web").ok())?;
+
+    first.sh("echo two >/run/web/state; lxc project switchover a:shop b:")?;
+    wait_until("the mount ends", LIMIT, || mount.try_wait().ok().flatten())?;
+    assert_eq!(in_shop(first, "lxc file pull b:web/state -")?, "two\n");
+    rack.finish()
+}
+
+#[test]
+fn a_promotion_at_a_time_after_the_last_change_keeps_the_latest_data() -> Result<()> {
+    let (rack, _daemons) = filled("sites-at", ["dir", "dir"])?;
+    let first = &rack.hosts[0];
+    write(first, "a", "two")?;
+
+    // The time has whole seconds. The round after it only confirms the copies.
+    in_shop(
+        first,
+        r#"lxc stop web --force; lxc replicator run dr
+        sleep 1; at=$(date '+%F %T'); lxc replicator run dr
+        lxc project promote-replica b:shop --force --at "$at""#,
+    )?;
+    assert_eq!(in_shop(first, "lxc file pull b:web/state -")?, "two\n");
+    let info = in_shop(first, "lxc info b:web")?;
+    ensure!(info.contains("point-") && !info.contains("lost-"), "{info}");
+    rack.finish()
+}
+
+#[test]
+fn no_round_fails_after_a_block_volume_has_grown_at_either_site() -> Result<()> {
+    let (rack, _daemons) = filled("sites-grow", ["dir", "dir"])?;
+    let [first, second] = [&rack.hosts[0], &rack.hosts[1]];
+    let disk = format!("{POOL_PATH}/custom/shop_disk/root.img");
+    let sum = format!("head -c 16M {disk} | sha256sum");
+    in_shop(
+        first,
+        "lxc storage volume create data disk size=8MiB --type block; lxc replicator run dr",
+    )?;
+
+    // The copy stays larger than its original in the last two rounds.
+    for (site, size) in [("a", "16MiB"), ("b", "32MiB"), ("a", "24MiB")] {
+        in_shop(
+            first,
+            &format!(
+                "lxc storage volume set {site}:data disk size={size}
+            dd if=/dev/urandom of={disk} bs=1M seek=12 count=1 conv=notrunc; lxc replicator run dr"
+            ),
+        )?;
+        assert_eq!(second.sh(&sum)?, first.sh(&sum)?);
+    }
     rack.finish()
 }
