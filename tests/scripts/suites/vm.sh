@@ -6,7 +6,7 @@
 # The script `encryption` needs a debug build for its failpoint.
 . "$(dirname "$0")/../common.sh"
 only=${1-}
-parts='guests|host|networks|replicas|applications|ceph|machines|hardware'
+parts='guests|host|networks|replicas|applications|ceph|sites|machines|hardware'
 [[ $only =~ ^($parts)?$ ]] || { echo "Usage: $0 [$parts]" >&2; exit 2; }
 . tests/scripts/cached.sh
 selected() { [ "${only:-$1}" = "$1" ]; }
@@ -14,7 +14,7 @@ selected() { [ "${only:-$1}" = "$1" ]; }
 programs=$(readlink -f "${PROGRAMS:-$target/debug}")
 
 # The parts with ZFS share the host of the machines in Debian 13, because that module takes long to build.
-needs_zfs() { selected host || selected replicas || selected applications; }
+needs_zfs() { selected host || selected replicas || selected applications || selected sites; }
 if [ "$only" = hardware ]; then
     root=$(cached hardware vm/root.sh hardware)
 elif selected machines || { needs_zfs && [ "$DEBIAN" = 13 ]; }; then
@@ -79,7 +79,7 @@ boot_connected() {
 }
 export -f boot connect boot_connected
 export here programs root work
-isolated() { unshare --net --pid --mount-proc --kill-child bash "$here/scripts/vm/$1"; }
+isolated() { unshare --net --pid --mount-proc --kill-child bash "$here/scripts/vm/$1" "${@:2}"; }
 fail() {
     echo "The test has failed after $SECONDS s" >&2
     exit 1
@@ -163,10 +163,17 @@ if [ "$only" = hardware ]; then
         -device bochs-display,bus=two,addr=0.0,multifunction=on,romfile= -device ich9-intel-hda,bus=two,addr=0.1 \
         -drive "file=$work/stick,format=raw,if=none,id=stick" -device qemu-xhci -device usb-storage,drive=stick
 fi
-if selected ceph; then
-    disk=$here/scripts/vm/ceph-disk.sh
+# Runs a script on a host that is a client of Ceph.
+boot_with_ceph() {
+    local disk=$here/scripts/vm/ceph-disk.sh
     [ "$root/ceph-disk" -nt "$disk" ] || unshare --mount bash "$disk" "$root"
+    isolated ceph-cluster.sh "$1" || fail
+}
+if selected ceph; then
     lend restic
-    isolated ceph-cluster.sh || fail
+    boot_with_ceph ceph.sh
+fi
+if selected sites; then
+    boot_with_ceph sites.sh
 fi
 echo "The test has passed after $SECONDS s" >&2

@@ -1,6 +1,6 @@
 #!/bin/bash
-# Runs a Ceph cluster of one node, and an emulated host that uses it. Started by vm.sh, in separate namespaces.
-# Only the clients need the kernel of the emulated host.
+# ceph-cluster.sh SCRIPT: runs a Ceph cluster of one node, and a script on an emulated host that uses it. Started by vm.sh,
+# in separate namespaces. Only the clients need the kernel of the emulated host.
 set -eu
 : "${here:?}" "${root:?}" "${work:?}"
 connect
@@ -45,7 +45,8 @@ ceph-mds --id a
 ceph auth get client.lxd >"$work/srv/lab.client.lxd.keyring"
 
 cp --sparse=always "$root/ceph-disk" "$work/disk"
-cp "$here/scripts/vm/ceph.sh" "$work/srv/host.sh"
+cp "$here/scripts/vm/$1" "$work/srv/host.sh"
+rm -f "$work/srv/passed"
 # The test runs one short program at a time, for which a second emulated processor only adds overhead.
 boot_connected -smp 1
-[ -e "$work/srv/ceph-passed" ]
+[ -e "$work/srv/passed" ]

@@ -260,4 +260,4 @@ lxc storage create part ceph "${login[@]}" source=existing
 for pool in rbd fs part; do lxc storage delete $pool; done
 [ "$(lab ceph osd pool ls | grep -E 'images|existing')" = existing ]
 [ -z "$(find /mnt/lxd/shared /sys/bus/rbd/devices $pools -mindepth 1)" ]
-touch /srv/ceph-passed
+touch /srv/passed
