@@ -1,7 +1,7 @@
 //! Backups of a group whose instances write to their root disks and to a shared volume.
 
 use anyhow::{Context, Result, ensure};
-use tests::failover::Driver;
+use tests::{daemon::Daemon, failover::Driver};
 
 use super::scene::{Scene, failure};
 
@@ -42,7 +42,11 @@ fn the_restore_of_a_group_spares_instances_that_only_have_its_names() -> Result<
 
 #[test]
 fn a_disk_that_cannot_be_resized_does_not_divide_its_group() -> Result<()> {
-    let scene = Scene::form("group-resize", 1, Driver::Dir)?;
+    let mut scene = Scene::form("group-resize", 1, Driver::Dir)?;
+    // Without emulation, only a host with KVM accepts virtual machines.
+    scene.site.daemons[0].take().context("The daemon does not run")?.stop()?;
+    scene.site.rack.hosts[0].emulate_machines();
+    scene.site.daemons[0] = Some(Daemon::start_ready(scene.site.host(0))?);
     let run = |lines: &str| scene.run(0, lines);
 
     // Without a generation, which machines of 0.4 lack, a restore changes no key.
