@@ -161,16 +161,18 @@ impl RootDisk {
         block::extend(pool, volume, bytes).await.map_err(host_error)
     }
 
-    /// Rejects a missing disk, and one beyond a `size` that is part of the quota.
-    fn check_length(self, length: Option<u64>, quota: Quota) -> Result<()> {
+    /// Rejects a missing block disk, and one beyond a `size` that is part of the quota.
+    pub fn check_length(self, length: Option<u64>, quota: Quota) -> Result<()> {
         match length {
-            None => Err(Error::invalid("The source has no disk of a virtual machine")),
+            None if self.is_block => {
+                Err(Error::invalid("The source has no disk of a virtual machine"))
+            }
             Some(length) if quota.volume.is_some() && self.is_below(length) => {
                 Err(Error::invalid(format_args!(
                     "The disk of the source has {length} bytes and cannot be shrunk; increase the \"size\" of the root disk"
                 )))
             }
-            Some(_) => Ok(()),
+            _ => Ok(()),
         }
     }
 

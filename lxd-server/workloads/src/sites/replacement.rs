@@ -162,12 +162,12 @@ impl ReplaceCopies {
     ) -> Result<Self> {
         let mut action = Self { point, current, volumes: Vec::new(), instances: Vec::new() };
         for Arrival { id, is_block, files, pool, limits, instance, .. } in arrivals {
+            let disk_bytes = if is_block { files.disk_bytes(&pool).await? } else { None };
             if let Some((settings, disk)) = instance {
-                files.check_disk(&pool, disk, limits.quota).await?;
+                disk.check_length(disk_bytes, limits.quota)?;
                 action.instances.push(settings);
             }
 
-            let disk_bytes = if is_block { files.disk_bytes(&pool).await? } else { None };
             let files = files.checked(&pool).await?.unrecorded();
             action.volumes.push(Received { id, files, disk_bytes });
         }
