@@ -45,6 +45,7 @@ ceph-mds --id a
 ceph auth get client.lxd >"$work/srv/lab.client.lxd.keyring"
 
 cp --sparse=always "$root/ceph-disk" "$work/disk"
+cp "$here/scripts/vm/ceph-client.sh" "$work/srv"
 cp "$here/scripts/vm/$1" "$work/srv/host.sh"
 rm -f "$work/srv/passed"
 # The test runs one short program at a time, for which a second emulated processor only adds overhead.

@@ -29,10 +29,7 @@ wait_for() {
 login=(ceph.cluster_name=lab ceph.user.name=lxd)
 fs_login=("${login[@]//ceph/cephfs}")
 
-wire=$(basename /sys/class/net/e*)
-ip address replace 10.0.0.2/24 dev "$wire"
-ip link set "$wire" up
-cp /srv/lab.* /etc/ceph
+. /srv/ceph-client.sh
 dpkg --install /srv/lxd.deb
 daemon two
 lxc --quiet image import /srv/busybox.{tar.xz,squashfs} --alias busybox

@@ -14,6 +14,10 @@ fail() {
 trap '[ $BASH_SUBSHELL != 0 ] || fail' ERR
 export HOME=/root
 
+# on NAME COMMAND…: runs a command with the directory of one of several daemons.
+on() { LXD_DIR=/var/lib/$1 "${@:2}"; }
+# prints TEXT COMMAND…: succeeds if a command prints a text.
+prints() { [ "$("${@:2}")" = "$1" ]; }
 # Prints the process id of an instance.
 pid() { lxc info "$1" | sed -n 's/^PID: //p'; }
 # Succeeds if a command fails.

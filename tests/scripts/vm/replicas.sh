@@ -5,8 +5,6 @@
 dpkg --extract /srv/lxd.deb /opt/lxd
 export PATH=/opt/lxd/usr/bin:$PATH LXD_DIR=/var/lib/two
 
-# Runs a command with the directory of a member.
-on() { LXD_DIR=/var/lib/$1 "${@:2}"; }
 # Starts the daemon of a member. Further arguments are passed to it.
 start() {
     systemd-run --quiet --collect --unit "$1" --setenv "LXD_DIR=/var/lib/$1" --property KillMode=process \
@@ -29,8 +27,6 @@ both() {
     wait $!
     wait $lvm
 }
-# Succeeds if a command prints a text.
-prints() { [ "$("${@:2}")" = "$1" ]; }
 inside() { lxc exec "$1" -- sh -ec "$2" </dev/null; }
 # Prints the text and the checksum of the data that an instance has written.
 content() { inside "$1" 'cat /file; md5sum /large; wc -c /f*'; }

@@ -3,44 +3,34 @@
 # servers that share its kernel.
 . /srv/common.sh
 PS4='+ $SECONDS '
+. /srv/ceph-client.sh
 dpkg --extract /srv/lxd.deb /opt/lxd
 export PATH=/opt/lxd/usr/bin:$PATH LXD_DIR=/var/lib/a
 
-# Runs a command with the directory of a site.
-on() { LXD_DIR=/var/lib/$1 "${@:2}"; }
 # shop SITE ARGUMENT…: runs lxc for the replicated project.
 shop() { on "$1" lxc --project shop "${@:2}" </dev/null; }
 # Runs a script in the instance of a site.
 inside() { shop "$1" exec web -- sh -ec "$2"; }
-# Succeeds if a command prints these words.
-prints() { [ "$("${@:2}" | xargs)" = "$1" ]; }
 
 # write SITE TEXT: changes the root disk and the volume.
 write() { inside "$1" "echo $2 | tee /file /data/file"; }
 # runs_with SITE TEXT
-runs_with() { prints "$2 $2" inside "$1" 'cat /file /data/file'; }
+runs_with() { prints "$2"$'\n'"$2" inside "$1" 'cat /file /data/file'; }
 # Prints the path of the block volume at a site.
 block() { echo "/var/lib/$1/storage-pools/data/custom/shop_disk/root.img"; }
 # snapshots SITE PREFIX: prints the names of the instance's snapshots, the oldest first.
 snapshots() { on "$1" lxc query '/1.0/instances/web/snapshots?project=shop' | grep -o "$2-[0-9-]*"; }
 
-# Prints the number of volumes of all drivers. Those of ZFS include its snapshots.
+# Lists the volumes of all drivers. Those of ZFS include its snapshots.
 volumes() {
-    {
-        zfs list -H -t all
-        lvs --noheadings
-        rbd --cluster lab --id lxd ls existing
-        rbd --cluster lab --id lxd trash ls existing
-    } | wc -l
+    zfs list -H -t all
+    lvs --noheadings
+    rbd --cluster lab --id lxd ls existing
+    rbd --cluster lab --id lxd trash ls existing
 }
 
 connect_sites() {
-    local site port=8443 wire
-    wire=$(basename /sys/class/net/e*)
-    ip address replace 10.0.0.2/24 dev "$wire"
-    ip link set "$wire" up
-    cp /srv/lab.* /etc/ceph
-
+    local site port=8443
     for site in a b; do
         systemd-run --quiet --collect --unit $site --setenv LXD_DIR=/var/lib/$site --property Delegate=yes \
             --property SyslogIdentifier=lxd /opt/lxd/usr/bin/lxd
@@ -97,18 +87,22 @@ grow() {
     cmp "$(block a)" "$(block b)"
 }
 
-# Each round replaces the copies with clones, whose origins must not add up. Only a new hour adds points.
+# Each round replaces the copies with clones, whose origins must not add up. A new hour adds points, so the count then
+# starts again.
 later_rounds() {
-    local before points number
-    points=$(snapshots b point)
-    before=$(volumes)
-    for number in 3 4; do round $number; done
-    [ "$(volumes)" -le "$before" ] || [ "$(snapshots b point)" != "$points" ]
+    local points=unknown number
+    while [ "$(snapshots b point)" != "$points" ]; do
+        points=$(snapshots b point)
+        volumes >/run/before
+        for number in 3 4; do round $number; done
+    done
+    volumes >/run/after
+    [ "$(wc -l </run/after)" -le "$(wc -l </run/before)" ]
 }
 
 switch_over() {
     local sums
-    sums=$(inside a 'md5sum /large /data/large' | xargs)
+    sums=$(inside a 'md5sum /large /data/large')
     lxc project drill b:shop
     write a last
     lxc project switchover a:shop b:
@@ -151,7 +145,8 @@ clean_up() {
         on $site lxc project delete shop --force </dev/null
         on $site lxc storage delete data
     done
-    prints 0 volumes
+    volumes >/run/after
+    diff /dev/null /run/after
 }
 
 # check DRIVER DRIVER: replicates a project between pools of two drivers, in both directions.
