@@ -14,7 +14,9 @@ selected() { [ "${only:-$1}" = "$1" ]; }
 programs=$(readlink -f "${PROGRAMS:-$target/debug}")
 
 # The parts with ZFS share the host of the machines in Debian 13, because that module takes long to build.
-needs_zfs() { selected host || selected replicas || selected applications || selected sites; }
+needs_zfs() {
+    selected host || selected replicas || selected sites || { selected applications && [ "$DEBIAN" = 13 ]; }
+}
 if [ "$only" = hardware ]; then
     root=$(cached hardware vm/root.sh hardware)
 elif selected machines || { needs_zfs && [ "$DEBIAN" = 13 ]; }; then
