@@ -29,6 +29,11 @@ rejected "IOMMU group includes ${card%0}1" lxc start v
 
 lxc config device remove v card
 lxc config device add v card gpu pci=$card
+# A card only includes audio with the same vendor ID. QEMU emulates no such pair, so the audio gets the card's ID.
+rejected "IOMMU group includes ${card%0}1" lxc start v
+mount --bind /sys/bus/pci/devices/{$card,${card%0}1}/vendor
+# Linux only gives a user namespace its sysfs while one mount has no covered files.
+mount --types sysfs sysfs /mnt
 lxc config device add v disk pci address=$disk
 lxc config device add v stick usb vendorid=46f4 required=true
 lxc start v
