@@ -3,7 +3,7 @@
 use anyhow::{Context, Result};
 use tests::{
     cluster::BRIDGE,
-    daemon::LIMIT,
+    daemon::{Daemon, LIMIT},
     failover::{Driver, Site, protection},
     flavour::Flavour,
     rack::Rack,
@@ -11,7 +11,7 @@ use tests::{
     wait::wait_until,
 };
 
-use crate::commands::unanswered;
+use crate::{commands::unanswered, priority};
 
 /// Forms a cluster, and adds the host in the LAN.
 fn form(name: &str, members: u8) -> Result<(Site, Parties)> {
@@ -43,6 +43,25 @@ fn projects_on_one_member_only_reach_themselves_and_the_lan() -> Result<()> {
         "nslookup a2.a.lxd && ping -c 1 -W 1 10.0.0.1 && nc -w 2 10.0.0.1 8443 </dev/null",
     )?;
     fails(&rack, "a1", &request("10.158.1.1"))?;
+    rack.finish()
+}
+
+#[test]
+fn changes_of_networks_wait_for_their_rules() -> Result<()> {
+    let mut rack = Rack::new("boundary-changes", Flavour::Ours, 1)?;
+    // With the delay, the task cannot overtake a command that does not wait.
+    let nft = "#!/bin/sh\n[ \"$1\" != -f ] || sleep 0.3\nexec /usr/sbin/nft \"$@\"\n";
+    priority::wrap(&mut rack.hosts[0], "nft", nft)?;
+    let host = &rack.hosts[0];
+    let _daemon = Daemon::start_ready(host)?;
+
+    let closed = r#"nft list ruleset | sed -n 's/.*oifname "\(.*\)" ip daddr .* goto record/\1/p'"#;
+    for (change, expected) in
+        [("create blue", "blue"), ("rename blue green", "green"), ("delete green", "")]
+    {
+        let found = host.sh(&format!("lxc network {change} --quiet && {closed}"))?;
+        assert_eq!(found.trim(), expected, "after {change}");
+    }
     rack.finish()
 }
 

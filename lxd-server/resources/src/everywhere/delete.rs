@@ -126,7 +126,18 @@ pub async fn remove<K: ObjectKind>(ctx: &Context, name: &str, id: Option<i64>) -
             delete_if_empty::<K>(ctx, &HostObject::of(&object, node)).await?;
             reached("object: removed");
         }
-        ctx.db.write_idempotent(|tx| rules.tables.remove_part(tx, object.id, node)).await
+        ctx.db.write_idempotent(|tx| rules.tables.remove_part(tx, object.id, node)).await?;
+
+        // A fault of another object must not prevent this deletion.
+        if let Err(error) = K::follow_record(ctx, name).await {
+            tracing::warn!(
+                name,
+                "Traces of the {} are deleted later: {}",
+                rules.noun,
+                error.chain()
+            );
+        }
+        Ok(())
     });
     removed.await
 }

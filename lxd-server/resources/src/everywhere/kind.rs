@@ -73,6 +73,12 @@ pub trait ObjectKind: Send + Sync + 'static {
     /// Deletes an object from this host. Missing parts are ignored.
     fn delete(ctx: &Context, object: &HostObject) -> impl Future<Output = Result<()>> + Send;
 
+    /// Applies the state of this host that follows from the database, after that has recorded the creation or deletion of
+    /// the object with this name here.
+    fn follow_record(_: &Context, _name: &str) -> impl Future<Output = Result<()>> + Send {
+        ready(Ok(()))
+    }
+
     /// Removes incomplete data of a crash from an object after it was started. Failures are logged.
     fn clean(_: &Context, _: &HostObject) -> impl Future<Output = ()> + Send {
         ready(())

@@ -69,7 +69,8 @@ pub async fn apply_to_host<K: ObjectKind>(ctx: &Context, name: &str) -> Result<(
             }
             rules.tables.set_part(tx, object.id, node, State::Created)
         });
-        written.await
+        written.await?;
+        K::follow_record(ctx, name).await
     });
     applied.await
 }

@@ -276,6 +276,10 @@ impl ObjectKind for Networks {
         driver.delete(&ctx.networks, &network).await.map_err(host_error)
     }
 
+    async fn follow_record(ctx: &Context, name: &str) -> Result<()> {
+        boundary::follow_network(ctx, name).await
+    }
+
     async fn check_take_over(new: &HostObject) -> Result<()> {
         encryption::check_here(&new.config).await?;
         member_keys::locate(new).await.map(drop)

@@ -64,7 +64,8 @@ async fn rename(ctx: &Context, name: &str, new_name: &str) -> Result<()> {
             find_unused(tx, name, new_name)?;
             store(tx, &network, new_name)
         });
-        rename.await
+        rename.await?;
+        Networks::follow_record(ctx, new_name).await
     });
     renamed.await
 }

@@ -142,7 +142,7 @@ pub async fn remove(ctx: &Context) {
     }
 }
 
-/// Applies the present model after a network has been started or changed.
+/// Applies the present model after a network has been created, started, changed or deleted.
 pub(super) async fn follow_network(ctx: &Context, name: &str) -> Result<()> {
     let mut enforcer = lock(ctx).await;
     enforcer.apply(ctx).boxed().await?;
