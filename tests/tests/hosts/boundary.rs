@@ -65,6 +65,34 @@ fn changes_of_networks_wait_for_their_rules() -> Result<()> {
     rack.finish()
 }
 
+#[test]
+fn rules_that_cannot_be_written_fail_all_changes_of_networks_except_deletions() -> Result<()> {
+    let mut rack = Rack::new("boundary-failures", Flavour::Ours, 1)?;
+    let nft = r#"#!/bin/sh
+        [ "$1" = -f ] && [ -e /run/broken ] || exec /usr/sbin/nft "$@"
+        script=$(cat)
+        case $script in *lxd_boundary*) echo "no boundary" >&2; exit 1 ;; esac
+        echo "$script" | /usr/sbin/nft "$@"
+    "#;
+    priority::wrap(&mut rack.hosts[0], "nft", nft)?;
+    let host = &rack.hosts[0];
+    let _daemon = Daemon::start_ready(host)?;
+    host.sh("lxc network create blue && touch /run/broken")?;
+
+    let stored = || host.sh("lxc network list -f csv | awk -F, '$3 == \"YES\" { print $1 }'");
+    let bridges = || host.sh("ip -brief link show type bridge | cut -d ' ' -f 1");
+    for (change, remaining) in [("create red", "blue\n"), ("rename blue green", "green\n")] {
+        let error = host.sh(&format!("lxc network {change}")).expect_err(change);
+        assert!(format!("{error:#}").contains("no boundary"), "{change}: {error:#}");
+        assert_eq!(stored()?, remaining, "after {change}");
+        wait_until(change, LIMIT, || (bridges().ok()? == remaining).then_some(()))?;
+    }
+
+    host.sh("lxc network delete green")?;
+    assert_eq!([stored()?, bridges()?], ["", ""]);
+    rack.finish()
+}
+
 mod slow {
     use super::*;
 

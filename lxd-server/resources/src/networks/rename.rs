@@ -27,7 +27,10 @@ pub async fn rename_network(ctx: &Context, who: &Caller, name: &str, new_name: &
     let context = Some(old_name(name_of(name)));
     let source = scoped::url(&scope.key(new_name));
     ctx.events.lifecycle_in(scope.project(), "network-renamed", source, who, context);
-    Ok(())
+
+    // A failure within the job would leave it unfinished, which prevents the deletion of the network.
+    let followed = Networks::follow_record(ctx, &scope.key(new_name)).await;
+    followed.map_err(|error| error.prefix("The network was renamed, but its rules are outdated"))
 }
 
 async fn rename(ctx: &Context, name: &str, new_name: &str) -> Result<()> {
@@ -64,8 +67,7 @@ async fn rename(ctx: &Context, name: &str, new_name: &str) -> Result<()> {
             find_unused(tx, name, new_name)?;
             store(tx, &network, new_name)
         });
-        rename.await?;
-        Networks::follow_record(ctx, new_name).await
+        rename.await
     });
     renamed.await
 }
