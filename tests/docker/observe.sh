@@ -47,7 +47,7 @@ await() {
 }
 
 is_in_state() { [[ $(state "$1") =~ ^($2) ]]; }
-have_ended() { ! states | grep -v ,exited; }
+have_ended() { local all && all=$(states) && ! grep -v ,exited <<<"$all"; }
 has_logged() { [ "$(logs "$1" | grep -c "$2")" -ge "${3:-1}" ]; }
 
 # Keeps all facts of `plain`, and of the others only those that differ from them.

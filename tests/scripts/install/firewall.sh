@@ -48,4 +48,4 @@ ufw) on 1 'ufw reload' ;;
 firewalld) on 1 'firewall-cmd --reload' ;;
 esac
 eventually reaches web far.lxd
-on 1 'test -z "$(echo "{}" | lxd init --preseed 2>&1)"'
+on 1 'output=$(echo "{}" | lxd init --preseed 2>&1); test -z "$output"'

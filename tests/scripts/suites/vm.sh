@@ -32,6 +32,7 @@ work=$(mktemp -d)
 trap 'kill $(jobs -p) 2>/dev/null || :; rm -rf "$work"' EXIT
 mkdir "$work/srv"
 cp "$here"/scripts/docker.{sh,yaml} "$here"/scripts/vm/{backups,common,network,quotas,storage,zvols}.sh "$work/srv"
+(cd "$here/tests" && cp --parents hosts/absence.sh "$work/srv")
 # Offers the image in a folder to the host under a name.
 offer() {
     cp "$2/lxd.tar.xz" "$work/srv/$1.tar.xz"

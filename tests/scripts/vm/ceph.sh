@@ -3,6 +3,7 @@
 set -eEux
 trap 'nft flush ruleset; journalctl --no-pager --unit lxd --unit two --lines 30; systemctl poweroff' EXIT
 export HOME=/root
+. /srv/hosts/absence.sh
 PS4='+ $SECONDS '
 pools=/var/lib/lxd/storage-pools
 
@@ -81,7 +82,8 @@ lxc storage create both ceph --all-members "${login[@]}" ceph.osd.pool_name=both
 lxc storage create files cephfs --all-members "${fs_login[@]}" cephfs.path=files/both
 [ "$(lab rbd ls both | wc -l) $(find /mnt/both/.new/ -mindepth 1 -maxdepth 1 ! -name '.*' | wc -l)" = '2 2' ]
 for pool in both files; do lxc storage delete $pool; done
-[ -z "$(lab ceph osd pool ls | grep both)$(ls -A /mnt/both)" ]
+lacks both lab ceph osd pool ls
+silent find /mnt -path '/mnt/both/*'
 
 # Images change their size, and repeated restores do not reach the kernel's limit for clones of clones.
 data=$pools/rbd/custom/default_data
@@ -120,7 +122,7 @@ await() { timeout 300 sh -c "until $1; do sleep 2; done"; }
 return_two() {
     daemon two
     await "lxc query '/1.0/protection?instance=$1' | grep 'pending.: false'"
-    [ "$(find $two/{containers,custom,containers-snapshots}/ -mindepth 1 -maxdepth 1 -printf '%f\n' | grep --count "$1\|tables")" = 0 ]
+    lacks "^(containers|custom|containers-snapshots)/.*($1|tables)" find $two/ -maxdepth 2 -printf '%P\n'
 }
 for name in tables other; do volume create rbd $name --target two; done
 lxc --quiet launch busybox db --storage rbd --target two
@@ -242,7 +244,7 @@ former=$(id rbd two)
 grep "$former" "$(device $pools/rbd/containers/web/)/parent"
 lxc cluster remove two
 until [ ! -e /var/lib/two/storage-pools/rbd ]; do sleep 1; done
-[ "$(lab rbd ls images | grep --count "$former")" = 0 ]
+lacks "$former" lab rbd ls images
 [ "$(lxc exec web cat /file /srv/file | xargs)" = 'two two' ]
 lxc stop --force web
 lxc restore web snap0
@@ -256,5 +258,6 @@ volume delete fs data
 lxc storage create part ceph "${login[@]}" source=existing
 for pool in rbd fs part; do lxc storage delete $pool; done
 [ "$(lab ceph osd pool ls | grep -E 'images|existing')" = existing ]
-[ -z "$(find /mnt/lxd/shared /sys/bus/rbd/devices $pools -mindepth 1)" ]
+silent find /mnt -path '/mnt/lxd/shared/*'
+silent find /sys/bus/rbd/devices $pools -mindepth 1
 touch /srv/passed

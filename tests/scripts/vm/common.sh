@@ -13,6 +13,7 @@ fail() {
 # Failures within command substitutions reach the main shell.
 trap '[ $BASH_SUBSHELL != 0 ] || fail' ERR
 export HOME=/root
+. /srv/hosts/absence.sh
 
 # on NAME COMMAND…: runs a command with the directory of one of several daemons.
 on() { LXD_DIR=/var/lib/$1 "${@:2}"; }

@@ -69,15 +69,16 @@ agree() {
     for name; do [ "$({ used_key "$name"; peers "$name"; } | sort)" = "$all" ] || return; done
 }
 # replaced MEMBER KEY: succeeds if a member no longer uses a key, and the others no longer accept it.
-replaced() { agree one two three && [ "$(used_key "$1")" != "$2" ]; }
+replaced() { local key && agree one two three && key=$(used_key "$1") && [ "$key" != "$2" ]; }
 keeps_secret() {
-    local file=/var/lib/one/wireguard/lxdwg4790/wireguard.key
+    local journal file=/var/lib/one/wireguard/lxdwg4790/wireguard.key
     [ "$(stat --format %a $file)" = 600 ] && [ "$(wg pubkey <$file)" = "$(used_key one)" ] &&
-        fails grep -rFf $file /var/lib/*/database && journalctl --identifier lxd | fails grep -Ff $file
+        fails grep -rFf $file /var/lib/*/database && journal=$(journalctl --identifier lxd) &&
+        fails grep -Ff $file <<<"$journal"
 }
 is_clean() {
-    at "$1" ip link | fails grep 'lxdwg\|lxdvx' && at "$1" nft list tables | fails grep lxd &&
-        find "/var/lib/$1"/{networks,wireguard} -mindepth 1 | fails grep .
+    lacks 'lxdwg|lxdvx' at "$1" ip link && lacks lxd at "$1" nft list tables &&
+        lacks '^(networks|wireguard)/' find "/var/lib/$1/" -maxdepth 2 -ignore_readdir_race -printf '%P\n'
 }
 # has_links MEMBER PORTS: succeeds if a member has interfaces and keys for exactly these ports.
 has_links() {
@@ -280,7 +281,7 @@ remove() {
 inspect_capture() {
     kill $background
     end_capture
-    check "the capture has no payload" fails grep SECRET /run/encrypted
+    check "the capture has no payload" prints 0 grep --count SECRET /run/encrypted
     # The injected frames have the type 0x88b5. Unlike the probes of the doctor, they are broadcasts.
     check "the capture has no packet of the segment" fails captured /run/encrypted \
         "$segment and (udp[28:2] != 0x88b5 or udp[16] != 0xff)"
@@ -308,7 +309,7 @@ switch_off() {
     lxc network set green tunnel.cluster.encryption=false
     for name in blue green; do
         check "cleartext returns in $name" await has_mtu $name 1450
-        check "its keys are withdrawn" fails shows volatile.tunnel lxc network show $name --target one
+        check "its keys are withdrawn" lacks volatile.tunnel lxc network show $name --target one
     done
     check "the private keys are deleted" has_links one ''
     for name in blue green; do lxc network delete $name; done

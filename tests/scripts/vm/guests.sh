@@ -28,7 +28,7 @@ lxc --quiet launch busybox small --config limits.memory=32MiB
 # Ubuntu's restriction must not add "unconfined" to the label, because AppArmor would deny signals.
 [ "$DEBIAN" = 12 ] || grep 1 /proc/sys/kernel/apparmor_restrict_unprivileged_unconfined
 confined "$(pid small)"
-fails grep '//&unconfined' "/proc/$(pid small)/attr/current"
+lacks '//&unconfined' cat "/proc/$(pid small)/attr/current"
 lxc exec small -- sh -c 'sleep 600 >/dev/null 2>&1 & kill $!'
 allocate 40M
 fails allocate 96M
@@ -45,7 +45,7 @@ lxc stop --force small
 lxc config set small 'raw.lxc=lxc.hook.pre-mount = /bin/sleep 999'
 lxc start small 2>&1 | grep 'timed out after 120 seconds'
 fails has_monitor
-fails grep containers/small /proc/mounts
+lacks containers/small cat /proc/mounts
 lxc config unset small raw.lxc
 lxc start small
 confined "$(pid small)"
@@ -87,7 +87,7 @@ fails lxc exec root -- sh -c 'echo s >/dev/.lxc/proc/sysrq-trigger'
 fails lxc exec root -- cat /proc/kcore
 lxc delete --force root
 # Profiles are removed with their containers.
-fails grep nesting /sys/kernel/security/apparmor/profiles
+lacks nesting cat /sys/kernel/security/apparmor/profiles
 
 lxc profile create docker
 lxc profile edit docker </srv/docker.yaml

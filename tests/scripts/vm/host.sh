@@ -26,7 +26,7 @@ done
 lxc --quiet launch busybox web --config limits.memory=64MiB --config limits.hugepages.2MB=4MiB
 # needrestart recognises containers by the beginning of their cgroup. The first start also sets their common limit.
 grep '^0::/lxc.payload/' "/proc/$(pid web)/cgroup"
-fails grep max /sys/fs/cgroup/lxc.payload/lxd.payload/memory.max
+lacks max cat /sys/fs/cgroup/lxc.payload/lxd.payload/memory.max
 lxc --quiet launch busybox root --config security.privileged=true
 for name in web root; do
     [ "$(lxc exec $name hostname)" = $name ]

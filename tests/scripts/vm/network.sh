@@ -35,7 +35,7 @@ for type in macvlan physical; do
     reaches lan 10.7.0
     lxc network set lan user.note=used
     discard lan
-    [ -z "$(ip link show type vlan)" ]
+    silent ip link show type vlan
 done
 
 ip address add 192.0.2.1/24 dev wan

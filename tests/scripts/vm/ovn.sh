@@ -42,8 +42,8 @@ check "an instance reaches the outside" await inside east 'ping -c 1 -W 3 198.51
 
 lxc delete --force east west
 for name in logical uplink; do lxc network delete $name; done
-check "the deletion leaves no logical objects" fails shows . ovn-nbctl show
-check "the deletion leaves no ports" await fails shows 'lxdovn\|veth' ovs-vsctl show
+check "the deletion leaves no logical objects" silent ovn-nbctl show
+check "the deletion leaves no ports" await lacks 'lxdovn|veth' ovs-vsctl show
 systemctl stop ovn.slice
 ip link delete upstream
 ip netns delete internet

@@ -13,14 +13,19 @@ repairs() {
         check "repair after: $damage" await prints "$intact" "$1"
     done
 }
-is_reported() { lxc query '/1.0/warnings?recursion=1' | tr -d '\n' | grep -o '{[^{]*}' | grep '"new"' | grep "$1"; }
+new_warnings() {
+    local all
+    all=$(lxc query '/1.0/warnings?recursion=1') || return
+    tr -d '\n' <<<"$all" | grep -o '{[^{]*}' | grep '"new"' || :
+}
+is_reported() { new_warnings | grep -E "$1"; }
 # restart_solves TEXT: checks that a warning has this text until the instance is restarted.
 restart_solves() {
     check "a warning says: $1" await is_reported "$1"
     lxc restart --force victim
-    check "a restart resolves it" await fails is_reported "$1"
+    check "a restart resolves it" await lacks "$1" new_warnings
 }
-is_quiet() { timeout 15 ip monitor link | fails grep .; }
+is_quiet() { silent sh -c 'timeout 15 ip monitor link; [ $? = 124 ]'; }
 
 port_vlans() { bridge -compressvlans vlan show && cat /sys/class/net/tagging/bridge/vlan_filtering; }
 ports() {
@@ -103,7 +108,7 @@ profiles() {
 lxc --quiet launch busybox victim --no-profiles --storage "$(lxc profile device get default root pool)"
 ports
 parents
-check "intact instances cause no warning" fails shows 'not confined' lxc warning list --all
+check "intact instances cause no warning" lacks 'not confined' lxc warning list --all
 cgroups
 profiles
 lxc delete --force victim

@@ -259,7 +259,7 @@ delete() {
     lxc copy "$1/kept" "$1-kept" "${options[@]}"
     lxc copy "$1" "$1-last" --instance-only "${options[@]}"
     lxc delete --force "$1"
-    for name in one two; do await prints "" ls "/var/lib/$name/storage-pools/$1/.replicas"; done
+    for name in one two; do await lacks '/\.replicas/[^.]' find "/var/lib/$name/storage-pools/$1/" -maxdepth 2; done
     for name in newer kept last; do
         prints $name lxc file pull "$1-$name/file" -
         lxc delete "$1-$name"

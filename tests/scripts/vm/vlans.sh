@@ -12,6 +12,7 @@ plug() {
 unplug() { for name in "$@"; do lxc config device remove "$name" eth1; done; }
 rejects() { lxc config device add "$2" eth1 nic "${@:3}" 2>&1 | grep -F "$1"; }
 created_vlans() { ip -brief link show type vlan | grep -o '^lxdvn[0-9a-f]*'; }
+lacks_created_vlans() { lacks ^lxdvn ip -brief link show type vlan; }
 forward() { echo "$3" >"/proc/sys/net/$1/conf/$2/forwarding"; }
 eventually() {
     local end=$((SECONDS + 120))
@@ -25,18 +26,18 @@ macvlans_share_a_vlan_until_the_last_one_leaves() {
     plug left 10.7.0.11 nictype=macvlan parent=trunk vlan=7 gvrp=true
     plug right 10.7.0.12 nictype=macvlan parent=trunk vlan=7
     ip -details link show "$(created_vlans)" | grep 'id 7 .*GVRP'
-    [[ $(ip address show "$(created_vlans)") != *inet* ]]
+    lacks inet ip address show "$(created_vlans)"
     pings left 10.7.0.2
     unplug left
     pings right 10.7.0.2
     lxc stop --force right
-    fails created_vlans
+    lacks_created_vlans
     lxc start right
     within right 'ip address add 10.7.0.12/24 dev eth1'
     pings right 10.7.0.2
     # A killed monitor runs no hook.
     kill -9 "$(awk '/^PPid:/ { print $2 }' "/proc/$(pid right)/status")"
-    eventually fails created_vlans
+    eventually lacks_created_vlans
     unplug right
     lxc start right
 }
@@ -46,7 +47,7 @@ an_existing_vlan_is_used_and_kept() {
     for type in macvlan physical; do
         plug left 10.7.0.11 nictype=$type parent=trunk vlan=7
         pings left 10.7.0.2
-        fails created_vlans
+        lacks_created_vlans
         unplug left
         ip link show mine
     done
@@ -60,7 +61,7 @@ a_physical_interface_takes_only_its_vlan() {
     rejects 'VLAN 7 of "trunk" is in use' right nictype=macvlan parent=trunk vlan=7
     lxc restart --force left
     unplug left
-    fails created_vlans
+    lacks_created_vlans
     plug left '' nictype=macvlan parent=trunk vlan=7
     rejects 'VLAN 7 of "trunk" is in use' right nictype=physical parent=trunk vlan=7
     unplug left
@@ -76,7 +77,7 @@ the_host_routes_into_a_vlan() {
         pings left 10.7.0.2
         eventually pings left fd07::2
         unplug left
-        fails created_vlans
+        lacks_created_vlans
     done
 }
 
@@ -85,7 +86,7 @@ ipvlan_in_mode_l3s_is_reachable_and_leaves_nothing() {
     forward ipv4 trunk 0
     forward ipv6 all 1
     rejects 'IPVLAN in L3S mode requires sysctl net.ipv4.conf.trunk.forwarding=1' left "${keys[@]}"
-    [ -z "$(ip route show dev lo)" ]
+    silent ip route show dev lo
     forward ipv4 trunk 1
     plug left '' "${keys[@]}"
     ip route show table 77 | grep 192.0.2.12
@@ -97,7 +98,8 @@ ipvlan_in_mode_l3s_is_reachable_and_leaves_nothing() {
     pings left -I 192.0.2.12 192.0.2.2
     eventually pings left 2001:db8::2
     unplug left
-    [ -z "$(ip route show table all dev lo | grep -E '192.0.2|2001:db8'; ip neighbour show proxy)" ]
+    lacks '192.0.2|2001:db8' ip route show table all dev lo
+    silent ip neighbour show proxy
 }
 
 ipvlan_in_mode_l2_uses_its_gateway() {
@@ -108,7 +110,7 @@ ipvlan_in_mode_l2_uses_its_gateway() {
     pings left 192.0.2.2
     eventually pings left 2001:db8::2
     unplug left
-    fails created_vlans
+    lacks_created_vlans
 }
 
 a_bridge_of_the_host_needs_filtering() {
@@ -200,7 +202,7 @@ a_tag_does_not_pass_the_address_filter() {
     plug right '' network=blue ipv4.address=10.5.0.12 security.ipv4_filtering=true
     within right 'ip link add link eth1 name tagged type vlan id 1; ip address add 10.5.0.99/24 dev tagged; ip link set tagged up'
     is_cut_off right 10.5.0.1
-    [[ $(ip -netns west neighbour show 10.5.0.99) != *lladdr* ]]
+    lacks lladdr ip -netns west neighbour show 10.5.0.99
 }
 
 # Runs each case in a subshell, which ends at its first error.

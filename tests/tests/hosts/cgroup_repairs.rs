@@ -3,6 +3,8 @@
 use anyhow::{Result, ensure};
 use tests::{cluster::Cluster, daemon::Daemon, flavour::Flavour, rack::Rack, tasks::run_task};
 
+use crate::commands::lacks;
+
 /// Defines `group INSTANCE CONTROLLER`, which prints the directory of a cgroup, and the differences of v1 and v2.
 pub(crate) const CGROUPS: &str = r#"
     memory=memory.max unlimited=max
@@ -64,7 +66,7 @@ fn changed_limits_are_restored() -> Result<()> {
     check("max")?;
 
     run_task(host, "warnings")?;
-    sh("! lxc warning list -f csv | grep 'not confined'")?;
+    lacks(sh("lxc warning list -f csv"), "not confined")?;
     rack.finish()
 }
 

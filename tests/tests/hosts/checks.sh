@@ -1,5 +1,6 @@
 # The start of the tests that are scripts. WAIT is the limit of each wait in seconds.
 set -eux
+. "${BASH_SOURCE[0]%/*}/absence.sh"
 cd "$(mktemp --directory --tmpdir="$HOME")" || exit
 
 # eventually COMMAND…: waits until a command succeeds.

@@ -255,6 +255,13 @@ pub(crate) fn unanswered<T>(result: Result<T>) -> Result<()> {
     Ok(())
 }
 
+/// Checks that a command has succeeded, and that its output does not contain a text.
+pub(crate) fn lacks(result: Result<String>, text: &str) -> Result<()> {
+    let output = result?;
+    ensure!(!output.contains(text), "unexpected {text:?} in: {output}");
+    Ok(())
+}
+
 /// Checks that a command fails with this text.
 pub(crate) fn refused<T>(result: Result<T>, text: &str) -> Result<()> {
     let error = result.err().with_context(|| format!("no error: {text}"))?;

@@ -5,7 +5,7 @@ use tests::{
     cluster::Cluster, daemon::LIMIT, flavour::Flavour, host::Host, rack::Rack, wait::wait_until,
 };
 
-use crate::commands::unanswered;
+use crate::commands::{lacks, unanswered};
 use crate::instances;
 
 /// Prints the address that DHCPv6 offers and its lifetime. Debian's busybox has no client for it.
@@ -123,7 +123,7 @@ fn a_network_connects_24_instances_on_4_members() -> Result<()> {
     reaches(near, "c1", "c2.lxd")?;
     near.lxc(&["cluster", "remove", "node4", "--force", "--yes"])?;
     wait_until("the member has left the tunnel", LIMIT, || {
-        near.sh("! (bridge fdb show | grep permanent; nft list ruleset) | grep -F 10.0.0.4").ok()
+        lacks(near.sh("bridge fdb show | grep permanent; nft list ruleset"), "10.0.0.4").ok()
     })?;
     rack.restore_links()?;
     wait_until("the host is connected", LIMIT, || ping(lost, "10.0.0.1").ok())?;
@@ -237,7 +237,9 @@ fn moved_instances_keep_their_address(rack: &Rack, address: &str) -> Result<()> 
         (!leases.contains(hwaddr.trim())).then_some(())
     })?;
     wait_until("the former location is forgotten", LIMIT, || {
-        three.sh(&format!("! bridge fdb show | grep '{}.* dst '", hwaddr.trim())).ok()
+        let entries = three.sh("bridge fdb show").ok()?;
+        let is_remote = |entry: &str| entry.contains(hwaddr.trim()) && entry.contains(" dst ");
+        (!entries.lines().any(is_remote)).then_some(())
     })?;
     three.sh("nft delete table ip deaf")?;
     for host in [one, three] {

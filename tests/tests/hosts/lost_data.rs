@@ -86,7 +86,7 @@ fn data_that_is_newer_than_a_restored_database_is_reported_and_adopted() -> Resu
     );
     run(
         host,
-        "test $(lxc config get twin volatile.uuid) != $(lxc config get kept volatile.uuid)
+        "twin=$(lxc config get twin volatile.uuid); kept=$(lxc config get kept volatile.uuid); test $twin != $kept
         lxc restore late two; lxc restore kept later; lxc start bare twin new
         test $(lxc exec late -- cat /mnt/file) = data",
     )?;
@@ -225,10 +225,11 @@ fn check_wrong_sources(host: &Host, disk: &Disk) -> Result<()> {
 fn check_foreign_descriptions(host: &Host) -> Result<()> {
     wait_for_description(host, "local/containers/bare/backup.yaml", "name: bare")?;
     let lines = format!(
-        "cd {POOLS}/local; grep -q 'name: late' $HOME/linked; test -z $(lxc config get bare user.last)
+        "cd {POOLS}/local; grep -q 'name: late' $HOME/linked
+        last=$(lxc config get bare user.last); test -z \"$last\"
         tar -czf $HOME/image.tar.gz -C containers/kept metadata.yaml backup.yaml rootfs templates
         lxc image import $HOME/image.tar.gz --alias described; lxc init described fresh
-        test $(ls images | wc -l) = 2; test -z $(find images -maxdepth 2 -name backup.yaml)"
+        test $(ls images | wc -l) = 2; found=$(find images -maxdepth 2 -name backup.yaml); test -z \"$found\""
     );
     run(host, &lines).map(drop)
 }

@@ -10,6 +10,8 @@ use tests::{
     wait::wait_until,
 };
 
+use crate::commands::lacks;
+
 /// Commands that lead to every kind of firewall rule.
 const RULES: &str = "
     lxc network acl create web
@@ -178,8 +180,8 @@ fn a_member_that_misses_the_encryption_is_reported_until_its_cleartext_ends() ->
     second.sh("bridge fdb show | grep 'dst 10.0.0.1 '")?;
 
     let _second = Daemon::start_ready(second)?;
-    wait_for("! lxc warning list --format csv | grep 'not encrypted'")?;
-    second.sh("! bridge fdb show | grep 'dst 10.0.0.1 '")?;
+    wait_for("all=$(lxc warning list --format csv); ! echo \"$all\" | grep 'not encrypted'")?;
+    lacks(second.sh("bridge fdb show"), "dst 10.0.0.1 ")?;
     rack.finish()
 }
 

@@ -63,6 +63,31 @@ pub(crate) fn clocks(files: &[File]) -> Vec<String> {
         .collect()
 }
 
+/// Rejects tests for an empty output of `lxc` or `lxd`, which also pass if the command fails.
+pub(crate) fn empty_outputs(files: &[File]) -> Vec<String> {
+    let mut violations = Vec::new();
+    for file in files.iter().filter(|file| file.is_test()) {
+        for (index, line) in file.text.lines().enumerate() {
+            let mut operands = line.split("-z ").skip(1);
+            if operands.any(|text| text.trim_start_matches(['\\', '"']).starts_with("$(lx")) {
+                let reason = "this passes if the command fails; use `silent` of absence.sh";
+                violations.push(format!("{}:{}: {reason}", file.path, index + 1));
+            }
+        }
+    }
+    violations
+}
+
+#[test]
+fn tests_for_an_empty_output_are_rejected() {
+    use crate::check;
+    for (operand, violations) in
+        [(r#""$(lxc list)""#, 1), (r#"\"$(lxc list)\""#, 1), ("$(lxd sql)", 1), ("$output", 0)]
+    {
+        check(empty_outputs, "tests/x.sh", &format!("test -z {operand}"), violations);
+    }
+}
+
 #[test]
 fn leftovers_are_rejected() {
     use crate::check;

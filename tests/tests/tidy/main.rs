@@ -54,6 +54,7 @@ fn the_repository_is_tidy() {
         leftovers::words,
         leftovers::sleeps,
         leftovers::clocks,
+        leftovers::empty_outputs,
         links::links,
         names::drivers,
         packages::installed,

@@ -63,7 +63,7 @@ eventually grep -qx ended monitor.log
 grep 'The server ended the connection' monitor.log
 
 lxc remote remove user
-[ -z "$(ls ~/.config/lxc/tokens)" ]
+silent ls ~/.config/lxc/tokens
 
 lxc auth identity create bearer/dashboard --group viewers
 lxc auth identity token issue bearer/dashboard | lxc remote add dashboard 10.0.0.1 --auth-type bearer

@@ -17,6 +17,7 @@ use tests::{
 
 use super::pebble::Pebble;
 use super::{CERTIFICATES, DOMAIN, add_remote, browse, fails, resolve, run, trust_token};
+use crate::commands::lacks;
 
 const DAY: u32 = 24 * 3600;
 const RENEW: &str = "lxc cluster domain-certificate renew";
@@ -46,7 +47,7 @@ fn a_follower_answers_the_challenge_and_a_new_leader_renews() -> Result<()> {
     pebble.configure(follower, "")?;
     for member in &rack.hosts[..3] {
         wait_trusted(outside, member)?;
-        wait_until("port 80 is closed", LIMIT, || member.sh("! ss -ltn | grep ':80 '").ok())?;
+        wait_until("port 80 is closed", LIMIT, || lacks(member.sh("ss -ltn"), ":80 ").ok())?;
     }
 
     let first = state(follower)?["certificate"].take();

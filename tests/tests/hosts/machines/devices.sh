@@ -36,7 +36,7 @@ for bus in virtio-scsi=sdb virtio-blk=vda nvme=nvme0n1; do
     lxc config device remove d disk
     grep -q "$bus" "$LXD_DIR/storage-pools/local/custom/default_disk/root.img"
 done
-[ -z "$(find "/proc/$(pgrep --newest qemu-system)/fd" -lname '*default_disk*')" ]
+silent find "/proc/$(pgrep --newest qemu-system)/fd" -ignore_readdir_race -lname '*default_disk*'
 rejected 'Missing source path' lxc config device add d lost disk source=/missing.iso
 
 lxc config device set d root size=2GiB

@@ -9,7 +9,7 @@ lxc start g
 booted g
 boot=$(guest g 'cat /proc/sys/kernel/random/boot_id')
 qemu=$(pgrep --newest qemu-system)
-pending() { lxc info g | sed -n 's/^Pending until the next start: //p'; }
+pending() (set -o pipefail && lxc info g | sed -n 's/^Pending until the next start: //p')
 
 # A disk is throttled while it runs.
 took() { guest g 'from=$(date +%s); dd if=/dev/$(ls /sys/bus/scsi/devices/0:0:1:0/block) of=/dev/null bs=1M count=6 iflag=direct; echo $(($(date +%s) - from))'; }
@@ -30,7 +30,7 @@ lxc config set g limits.cpu=2
 lxc profile set large limits.memory=2304MiB
 eventually guest g 'test $(nproc) = 2; awk "/MemTotal/ { exit \$2 < 2100000 }" /proc/meminfo'
 prints 'MemTotal_bytes\{name="g".*\} 2415919104' lxc query /1.0/metrics
-[ -z "$(pending)" ]
+silent pending
 
 # The emulator of QEMU before 9.0 can miss writes to added memory during a move.
 guest g 'cd /sys/devices/system/memory; for block in $(ls -d memory* | sort -V | tail -n 2); do echo 0 >$block/online; done'
@@ -54,4 +54,4 @@ eventually guest g 'awk "/MemTotal/ { exit \$2 < 2400000 }" /proc/meminfo'
 lxc restart --force g
 booted g
 guest g 'test $(nproc) = 1'
-[ -z "$(pending)" ]
+silent pending

@@ -40,7 +40,8 @@ lxc config device remove h aa
 lxc restore h snap0 --disk-volumes all-exclusive
 booted h
 eventually is_same
-[ "$(lxc config get h volatile.uuid.generation)" != "$generation" ]
+restored=$(lxc config get h volatile.uuid.generation)
+[ "$restored" != "$generation" ]
 
 lxc stop --force h
 lxc config device remove h b

@@ -26,8 +26,9 @@ curl --silent --unix-socket "$LXD_DIR/unix.socket" --limit-rate 100K -X POST --u
 eventually prints 1 uploads
 kill -KILL $!
 eventually prints 0 uploads
-[ -z "$(lxc image list --format csv)$(lxc list bad --format csv)" ]
-[ -z "$(find "$LXD_DIR"/{backups,storage-pools/local}/.new -mindepth 1)" ]
+silent lxc image list --format csv
+silent lxc list bad --format csv
+silent find "$LXD_DIR"/{backups,storage-pools/local}/.new -mindepth 1
 
 lxc storage volume import --quiet local "$IMAGE/install.iso" installer --type iso --target node1
 lxc init new --empty --vm -c limits.memory=512MiB --target node1

@@ -46,7 +46,7 @@ guest m 'echo first >/unflushed'
 lxc snapshot m s
 root="$top/containers-snapshots/m/s/root.img?offset=$((33 << 20))"
 prints '^first$' debugfs -c -R 'cat /unflushed' "$root"
-[ "$(dumpe2fs -h "$root" | grep -c needs_recovery)" = 0 ]
+lacks needs_recovery dumpe2fs -h "$root"
 guest m 'echo thawed >/unflushed; sync'
 
 lxc backup create offsite m
@@ -55,7 +55,7 @@ sum=$(on_disks 'dd if=$data bs=1M skip=100 count=20 | md5sum')
 before=$(latest)
 lxc backup create offsite m
 eventually is_past "$(latest)"
-[ -z "$(ls "$top/.new")" ]
+silent ls "$top/.new"
 
 # Of the 20 MiB, only the written piece has a new time, so restic has not read the others.
 export RESTIC_REPOSITORY=$PWD/backups RESTIC_PASSWORD=secret

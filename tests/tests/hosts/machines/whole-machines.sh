@@ -5,8 +5,10 @@ POOL=$LXD_DIR/storage-pools/local
 # same FILE VOLUME: checks that a volume has the data and the holes of a raw disk.
 same() { cmp "$1" "$POOL/$2/root.img" && [ "$(stat -c %b "$POOL/$2/root.img")" -lt 4096 ]; }
 nothing_left() {
-    [ -z "$(lxc list --all-projects --format csv)$(lxc storage volume list local --all-projects --format csv)" ]
-    [ -z "$(find "$LXD_DIR/backups/.new" "$POOL"/{.new,containers,custom} -mindepth 1)" ]
+    silent lxc list --all-projects --format csv
+    silent lxc storage volume list local --all-projects --format csv
+    silent find "$LXD_DIR/backups/" -path '*/.new/*'
+    silent find "$POOL"/{.new,containers,custom} -mindepth 1
 }
 
 # pack_vma DISK…: prints a backup of Proxmox with these raw disks.

@@ -93,8 +93,8 @@ rebuild() {
     prints '^two 71$' inside worker 'echo $(cat /www/page; stat -c %u /owned)'
     prints '^2$' built_images
 
-    prints '^$' lxc compose outdated -f csv
-    prints '^$' lxc compose pull
+    silent lxc compose outdated -f csv
+    silent lxc compose pull
     prints '^No image is unused$' lxc image prune --all --force --project shop
     lxc compose rollback --force
     prints '^one$' inside web 'cat /www/page'
@@ -194,8 +194,8 @@ build_as_tenant() {
     prints '^two$' lxc compose --project team exec web wget -qO- 127.0.0.1
 
     lxc compose --project team down --volumes
-    prints '^$' lxc list -f csv
-    prints '^$' lxc storage volume list local -f csv
+    silent lxc list -f csv
+    silent lxc storage volume list local -f csv
     prints "^$LXC_BUILDER_IMAGE" lxc image list -f csv -c d
     prints '^1$' sh -c 'lxc image list -f csv | wc -l'
 }

@@ -23,7 +23,7 @@ take_turns() {
     lxc compose restart
     wait $!
     prints '^(a,STOPPED b,STOPPED c,STOPPED d,STOPPED|a,RUNNING b,RUNNING c,RUNNING d,RUNNING)$' states
-    prints '^$' lxc placement-group get shop user.compose.lock --project shop
+    silent lxc placement-group get shop user.compose.lock --project shop
 }
 
 # The stack has more services than steps are taken at once.
@@ -108,7 +108,7 @@ fail_cleanly() {
     # The daemon has this port.
     echo 'services: {job: {image: busybox, ports: ["10.0.0.1:8443:80"]}}' >compose.yaml
     rejected '^Error: The update would fail, so no service was stopped' lxc compose up
-    prints '^0$' sh -c 'lxc compose up 2>&1 | grep -c snapshot; true'
+    lacks snapshot sh -c '! lxc compose up 2>&1'
 
     echo 'services: {job: {image: busybox, command: "false"}}' >compose.yaml
     rejected 'Service job has ended with exit code 1$' lxc compose up
@@ -219,7 +219,7 @@ volumes: {data: }' >compose.yaml
 
     prints 'keeps its data' lxc -v compose down -t 0 --verbose
     prints 'stay unless you add --all: dir-uploads, file-app.db-' sh -c 'lxc compose down -v 2>&1'
-    prints '^$' states
+    silent states
 
     lxc compose up -d
     prints '^directory file$' inside web 'test ! -e /data/note; echo $(cat /uploads/note /app.db)'
@@ -231,7 +231,7 @@ volumes: {data: }' >compose.yaml
 before_new_tag() {
     echo 'services: {db: {image: app, command: sleep 600, stop_grace_period: 0s}}' >compose.yaml
     lxc compose up -d
-    prints '^$' lxc compose outdated -f csv
+    silent lxc compose outdated -f csv
     lxc init hub:app kept
     lxc snapshot kept
 }
@@ -240,7 +240,7 @@ before_new_tag() {
 after_new_tag() {
     lxc image delete compose/shop/app --project shop
     prints '^db,app$' lxc compose outdated -f csv -c ni
-    prints '^$' lxc image list --project shop -f csv
+    silent lxc image list --project shop -f csv
 
     prints '^Would pull app@sha256:[0-9a-f]+$' steps up --dry-run
     prints '^Pull app@sha256:[0-9a-f]+ Stack shop is up' steps up
@@ -248,7 +248,7 @@ after_new_tag() {
 
     lxc compose up -d --pull always
     prints '^2$' inside db 'cat /version'
-    prints '^$' lxc compose outdated -f csv
+    silent lxc compose outdated -f csv
 }
 
 prune_images() {

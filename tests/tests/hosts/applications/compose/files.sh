@@ -24,7 +24,7 @@ volumes: {programs: {}, data: {x-lxd: {config: {size: 10MiB, user.note: old}}}}'
     prints '^Adjust volume data Copy [^ ]*/new Copy [^ ]*/page Stack shop is up' steps up
     prints '^two two service 70$' inside web 'cd /site; echo $(cat page a/b/new shared; stat -c %u page)'
     prints '^20MiB$' lxc storage volume get local data size --project shop
-    prints '^$' lxc storage volume get local data user.note --project shop
+    silent lxc storage volume get local data user.note --project shop
 
     inside web 'echo service >/settings'
     echo local | tee site/page site/shared settings

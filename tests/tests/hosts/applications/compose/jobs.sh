@@ -21,7 +21,7 @@ END
 
 last_run() { lxc compose ps report -f csv -c sr; }
 has_warning() { lxc warning list --project shop -f csv | grep -q 'Scheduled run failed'; }
-lacks_warning() { ! has_warning; }
+lacks_warning() { lacks 'Scheduled run failed' lxc warning list --project shop -f csv; }
 
 scheduled_service() {
     write_scheduled @yearly

@@ -29,7 +29,7 @@ END
     time=$(lxc compose logs -t --no-log-prefix web | sed -n 's/ three$//p')
     prints '^three four$' logs --no-log-prefix --since "$time"
     prints '^one two three$' logs --no-log-prefix --until "$time" --follow
-    prints '^$' logs --until 1h
+    silent logs --until 1h
     rejected 'expected a duration' lxc compose logs --since yesterday
 
     lxc compose logs --no-log-prefix --follow >../followed 2>&1 &

@@ -206,7 +206,7 @@ END
     lxc compose up
     prints '^172.20.0.200$' address hole
     prints '^02:42:ac:11:00:02$' inside hole 'cat /sys/class/net/eth0/address'
-    prints '^$' inside job 'ip -o link | grep eth || :'
+    lacks eth inside job 'ip -o link'
     for name in nas hole db.internal.test; do
         reaches app $name hole
     done

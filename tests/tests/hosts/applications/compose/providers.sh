@@ -97,7 +97,10 @@ share_namespace_as_tenant() {
     lxc compose --project team up
     check_tunnel
     test "$(inside client 'cat /proc/self/uid_map')" = "$(inside vpn 'cat /proc/self/uid_map')"
-    test "$(inside client 'cat /proc/self/uid_map')" != "$(inside web 'cat /proc/self/uid_map')"
+    local shared separate
+    shared=$(inside client 'cat /proc/self/uid_map')
+    separate=$(inside web 'cat /proc/self/uid_map')
+    test "$shared" != "$separate"
 }
 
 move_tunnel() {

@@ -39,7 +39,7 @@ END
 }
 
 inside() { lxc compose exec "$1" -- sh -ec "$2"; }
-states() { lxc compose ps -f csv -c ns | xargs; }
+states() (set -o pipefail && lxc compose ps -f csv -c ns | xargs)
 pid() { lxc query "/1.0/instances/$1/state?project=shop" | grep '"pid"'; }
 # Prints the steps of a command on one line.
 steps() { lxc compose "$@" | xargs -d '\n'; }
@@ -128,7 +128,7 @@ volumes: {data: {}, other: {}}' >compose.yaml
 
     sed -i '/ old:/d; s/data: {}/data: {external: true}/' compose.yaml
     prints 'No service uses the volume file-app.db-' sh -c 'lxc compose up --remove-orphans 2>&1'
-    prints '^$' lxc storage volume get local data user.compose --project shop
+    silent lxc storage volume get local data user.compose --project shop
 
     sed -i 's/other: {}/other: {external: true}/' compose.yaml
     lxc compose down --all
@@ -178,7 +178,8 @@ down() {
 
     (cd / && lxc compose -p shop down --all)
     rejected 'not found' lxc project show shop
-    prints '^0$' sh -c '{ lxc network list; lxc network acl list; } | grep -c shop; true'
+    lacks shop lxc network list
+    lacks shop lxc network acl list
 }
 
 report_failures() {
@@ -266,7 +267,7 @@ roll_back_after_power_failures() {
 
     lxc compose down --all
     # A background task deletes the descriptions of the volumes.
-    eventually prints '^$' find /run/lxd/storage-pools/local -mindepth 2 -maxdepth 2 ! -path '*/images/*'
+    eventually silent find /run/lxd/storage-pools/local -mindepth 2 -maxdepth 2 ! -path '*/images/*'
 }
 
 as_tenant() {
@@ -411,5 +412,6 @@ END
     rejected '"my-db" has ended with exit code 7' lxc backup test offsite web --project shop
 
     prints '^my-db web$' sh -c 'lxc list --project shop -f csv -c n | xargs'
-    prints '^0$' sh -c '{ ip link; nft list tables; } | grep -c lxdt; true'
+    lacks lxdt ip link
+    lacks lxdt nft list tables
 }

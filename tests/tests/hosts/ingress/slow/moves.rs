@@ -5,6 +5,8 @@ use tests::daemon::LIMIT;
 use tests::ingress::{INGRESS, Outcome, Scene, web};
 use tests::wait::wait_until;
 
+use crate::commands::lacks;
+
 const URL: &str = "http://web.example.com";
 
 /// Returns a cluster of three members with a route to the instance `web` on the second one.
@@ -33,7 +35,7 @@ fn a_move_and_an_evacuation_lose_no_request_and_no_data() -> Result<()> {
         posts += unnoticed(&scene, script)?.posts;
     }
     ensure!(web::field(&scene.curl(URL)?, "posts")? == posts.to_string());
-    scene.sh("! lxc list web --columns L --format csv | grep node3")?;
+    lacks(scene.sh("lxc list web --columns L --format csv"), "node3")?;
     scene.finish()
 }
 

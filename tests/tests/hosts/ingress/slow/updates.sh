@@ -8,7 +8,7 @@ ROUTE='x-lxd: {hosts: [{host: shop.example.com, port: 80, config: {tls: "off"}}]
 
 inside() { lxc compose exec "$1" -- sh -ec "$2"; }
 instances() { lxc list --project shop -f csv -c "${1:-n}" | xargs; }
-volumes() { lxc storage volume list local --project shop -f csv -c n | { grep -E "^$1[^/]*$" || :; } | xargs; }
+volumes() (set -o pipefail && lxc storage volume list local --project shop -f csv -c n | { grep -E "^$1[^/]*$" || :; } | xargs)
 pid() { lxc query "/1.0/instances/$1/state?project=shop" | grep '"pid"'; }
 group() { lxc placement-group get shop "user.compose.$1" --project shop; }
 # Prints the output of a command on one line.
@@ -49,9 +49,9 @@ update_through_stand_in() {
 
     prints '^2 two kept$' inside web 'echo $(cat /version) $(cat /page) $OWN'
     prints '^migrate web worker$' instances
-    prints '^$' volumes web-next
+    silent volumes web-next
     prints '^migrate,web$' lxc config get worker security.blocked_instances --project shop
-    prints '^$' group progress
+    silent group progress
     prints '^Stack shop is up' steps up
 }
 
@@ -61,7 +61,7 @@ reject_broken_version() {
     rejected 'new version of web has failed.*web-next is unhealthy' steps up
     test "$(pid web)" = "$before"
     prints '^migrate web worker$' instances
-    prints '^$' group unproven
+    silent group unproven
     use 2
 }
 
@@ -120,8 +120,8 @@ kill_updates() {
     lxc compose up
     prints '^four$' inside web 'cat /page'
     prints '^web$' instances
-    prints '^$' volumes web-next
-    prints '^$' group progress
+    silent volumes web-next
+    silent group progress
 }
 
 # The stand-in has an access rule that the instance of its service lacks.
@@ -133,7 +133,7 @@ stop_after_killed_update() {
     steps down >../down
     prints '^[^U]*Remove route shop.example.com .*Delete web-next' cat ../down
     prints '^web$' instances
-    prints '^$' lxc ingress route list public --project shop -f csv
+    silent lxc ingress route list public --project shop -f csv
 }
 
 protected() {
@@ -144,7 +144,7 @@ protected() {
 interrupt_before_failover() {
     use 2
     kill_at 'Send requests'
-    prints '^$' lxc config get web-next placement.group --project shop
+    silent lxc config get web-next placement.group --project shop
     prints '^0$' lxc config get web-next replicas.count --expanded --project shop
     eventually prints 'web,.*AUTOMATIC' lxc protect status web --project shop -f csv
 }
@@ -254,7 +254,7 @@ scale_copies() {
     prints '^(node.) \1 \1$' instances L
     prints '^shop$' lxc config get web placement.group --project shop
     rejected 'not found' lxc placement-group show shop-web-copies --project shop
-    prints '^$' volumes 'web-[23]'
+    silent volumes 'web-[23]'
 
     before=$(pid web)
     scale 2

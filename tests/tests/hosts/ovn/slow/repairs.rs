@@ -10,6 +10,7 @@ use tests::{
 };
 
 use super::BLUE;
+use crate::commands::lacks;
 use crate::ovn::scene::{Scene, retry};
 
 #[test]
@@ -82,7 +83,7 @@ fn members_join_and_leave_a_cluster_with_networks() -> Result<()> {
     scene.wait_page("db", OUTSIDE[0], "outside")?;
 
     scene.sh("lxc delete --force db; lxc cluster remove node2")?;
-    scene.wait("! ovn-nbctl list HA_Chassis | grep node2")?;
+    retry(|| lacks(scene.sh("ovn-nbctl list HA_Chassis"), "node2"))?;
     retry(|| joiner.sh("! ovs-vsctl port-to-br eth1"))?;
     scene.wait_page("web", OUTSIDE[0], "outside")?;
     scene.finish()
@@ -103,7 +104,7 @@ fn a_cluster_from_a_backup_leaves_the_rows_alone_until_it_takes_them_over() -> R
         "echo yes | lxd cluster restore /run/lxd/cluster.db --member node1 --address 10.0.0.2",
     )?;
     let _daemon = Daemon::start_ready(copy)?;
-    copy.sh("lxc config set user.note copy && ! lxc config show | grep volatile")?;
+    lacks(copy.sh("lxc config set user.note copy; lxc config show"), "volatile")?;
 
     run_task(copy, "ovn-repair")?;
     ensure!(scene.sh("ovn-nbctl lr-list")?.lines().count() == 2);

@@ -33,7 +33,7 @@ fn a_round_continues_after_its_connection_was_reset() -> Result<()> {
         let rule = "INPUT -p tcp --dport 8443 -j REJECT --reject-with tcp-reset";
         second.sh(&format!("iptables -I {rule}"))?;
         wait_until("the reset", LIMIT, || {
-            first.sh("test -z \"$(ss -Ht state established dport 8443)\"").ok()
+            first.sh("ss -Ht state established dport 8443").ok().filter(String::is_empty)
         })?;
         second.sh(&format!("iptables -D {rule}"))?;
         round.join().expect("the client does not panic")
