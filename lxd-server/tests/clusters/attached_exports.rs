@@ -113,7 +113,7 @@ fn a_damaged_export_leaves_no_instance_and_no_volume() -> Outcome {
     let name = b"backup/attached/1/volume/phase";
     let last = file.windows(name.len()).position(|bytes| bytes == name).unwrap();
     for overrides in [json!({}), json!({"devices": {"logs": {"type": "none"}}})] {
-        import(&one, "twin", &file.slice(..last), overrides).unwrap_err();
+        rejected(import(&one, "twin", &file.slice(..last), overrides), "damaged or incomplete");
         wait_until_eq(|| one.stored(), before.clone());
         assert_eq!(one.places(), "web Stopped node1");
     }

@@ -138,7 +138,7 @@ fn a_failed_snapshot_leaves_no_part_and_a_failed_restore_prevents_the_start() ->
 
     let before = one.stored();
     hide(DATA);
-    snapshot_all(&one, "second").unwrap_err();
+    rejected(snapshot_all(&one, "second"), "default_data");
     reveal(DATA);
     assert_eq!(one.stored(), before);
     assert_eq!([one.snapshots(WEB)?, one.snapshots(VOLUME)?], [["first"]; 2]);

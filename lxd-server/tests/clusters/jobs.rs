@@ -96,7 +96,8 @@ impl Fixture {
                 write(&ctx, name);
                 if finishes {
                     write(&ctx, "end.locked");
-                    job.must_finish(WriteFile("end".to_owned())).await.unwrap_err();
+                    let error = job.must_finish(WriteFile("end".to_owned())).await.unwrap_err();
+                    assert!(error.message.ends_with("the file is locked"), "{error}");
                 }
                 reached.send(()).unwrap();
                 std::future::pending::<Result<()>>().await
@@ -260,7 +261,8 @@ async fn a_failed_undo_is_kept_and_reported_by_the_next_job() {
 async fn a_failed_undo_is_retried_without_another_job() {
     let fixture = Fixture::new().await;
     write(&fixture.ctx, "a.locked");
-    fixture.create("a", &["a"], Some(Error::conflict("taken"))).await.unwrap_err();
+    let error = fixture.create("a", &["a"], Some(Error::conflict("taken"))).await.unwrap_err();
+    assert!(error.message.starts_with("taken; the rollback failed"), "{error}");
     remove(&fixture.ctx, "a.locked");
     wait_until(|| !exists(&fixture.ctx, "a")).await;
     fixture.stop().await;
@@ -279,7 +281,7 @@ async fn a_job_whose_task_panics_is_rolled_back() {
         });
         job.await
     });
-    panicked.await.unwrap_err();
+    assert!(panicked.await.unwrap_err().is_panic());
     fixture.create("a", &["b"], None).await.unwrap();
     assert!(!exists(&fixture.ctx, "a"));
     fixture.stop().await;
@@ -349,9 +351,11 @@ async fn a_job_is_not_rolled_back_while_its_record_asks_for_its_completion() {
         sql("ALTER TABLE jobs ADD COLUMN fault INTEGER CHECK (record LIKE '%write file%')").await;
         job.must_finish(WriteFile("end".to_owned())).await
     });
-    failed.await.unwrap_err();
+    let error = failed.await.unwrap_err();
+    assert!(error.chain().contains("CHECK constraint failed"), "{error:?}");
     for _ in 0..2 {
-        fixture.create("a", &[], None).await.unwrap_err();
+        let error = fixture.create("a", &[], None).await.unwrap_err();
+        assert!(error.message.contains("is still unfinished"), "{error}");
         assert!(exists(ctx, "a"));
     }
 

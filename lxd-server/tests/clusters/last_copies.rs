@@ -304,7 +304,8 @@ fn a_member_stays_while_an_unfinished_job_has_the_last_copy_of_its_volume() -> O
         std::fs::rename(store_of_data(&three), three.path(KEPT)).unwrap();
         Err(Error::internal("the job is interrupted"))
     });
-    three.block_on(interrupted).unwrap_err();
+    let error = three.block_on(interrupted).unwrap_err();
+    assert!(error.message.starts_with("the job is interrupted"), "{error}");
     drop(held);
 
     rejected(two.delete(&format!("{MEMBERS}/node1?force=1")), "may have the last copy");

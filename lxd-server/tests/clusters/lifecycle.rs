@@ -166,7 +166,8 @@ impl Objects<'_> {
 
     fn delete(&self, name: &str) -> Outcome {
         let requests = |client: &Client| {
-            client.delete(&self.path("missing")).unwrap_err();
+            let failure = client.delete(&self.path("missing")).unwrap_err();
+            assert_eq!(failure.status, 404, "{failure:?}");
             client.delete(&self.path(name))
         };
         self.expect("deleted", name, requests).map(drop)

@@ -100,7 +100,8 @@ fn a_failed_move_leaves_no_base_that_its_tail_has_changed() -> Outcome {
 
     // The receiver applies this write to its point. The owner then restores the contents that the point had.
     two.containers.set_fault(Some(Fault::Memory));
-    while_writing(&[&one], &one, || move_live(&one, "node2")).unwrap_err();
+    let moved = while_writing(&[&one], &one, || move_live(&one, "node2"));
+    rejected(moved, "Failed to move the running machine");
     two.containers.set_fault(None);
     for slot in 0..SLOTS {
         store(&one, ROOT, slot, 0);

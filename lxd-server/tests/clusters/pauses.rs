@@ -33,7 +33,7 @@ fn the_rollback_of_an_aborted_job_leaves_the_pause_to_the_others() -> Outcome {
     let first = Copying::begin(&one);
     let second = Copying::begin(&one);
     first.job.abort();
-    one.block_on(first.job).unwrap_err();
+    assert!(one.block_on(first.job).unwrap_err().is_cancelled());
 
     let mut rollback = Box::pin(one.ctx().jobs.recover(one.ctx()));
     let _ = one.block_on(async { futures::poll!(&mut rollback) });

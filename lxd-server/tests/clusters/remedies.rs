@@ -177,7 +177,8 @@ fn a_restart_clears_the_panic_of_a_task() -> Outcome {
     let [mut one] = cluster()?;
     one.block_on(async {
         one.ctx().tasks.add(&(), Stage::Serving, "broken", |_| Broken);
-        one.ctx().tasks.run_once("broken").await.unwrap_err();
+        let error = one.ctx().tasks.run_once("broken").await.unwrap_err();
+        assert_eq!(error.message, "The task panicked: a bug");
     });
     of_doctor(&one, "systemctl restart lxd");
 

@@ -129,7 +129,8 @@ fn a_cancelled_move_leaves_the_volume_at_its_place() -> Outcome {
     let url = format!("/1.0/operations/{}", operation["id"].as_str().unwrap());
     wait_until_eq(|| one.get(&url).unwrap()["metadata"].to_string().contains("KiB/s)"), true);
     one.delete(&url)?;
-    one.wait(operation).unwrap_err();
+    let cancelled = shared_api::operations::StatusCode::Cancelled as u64;
+    assert_eq!(one.wait(operation).unwrap_err().status, cancelled);
     wait_until_eq(|| [one.stored(), two.stored()], [FILES, ""]);
     assert_eq!((one.read(FILES).len(), &one.get(DATA)?["location"]), (20 << 20, &json!("node1")));
     Ok(())

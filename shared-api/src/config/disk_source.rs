@@ -99,8 +99,13 @@ mod tests {
         device::validate(&all).unwrap();
         assert_eq!(replicas::tie_to_host(&all), None);
 
-        for invalid in ["source=tmpfs: limits.max=1MB", "source=tmpfs:x", "pool=p source=a/../b"] {
-            device::validate(&devices(invalid)).unwrap_err();
+        for (invalid, text) in [
+            ("source=tmpfs: limits.max=1MB", "cannot have \"limits.max\""),
+            ("source=tmpfs:x", "must be absolute"),
+            ("pool=p source=a/../b", "relative paths"),
+        ] {
+            let error = device::validate(&devices(invalid)).unwrap_err();
+            assert!(error.to_string().contains(text), "{error}");
         }
     }
 }

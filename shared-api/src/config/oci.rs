@@ -219,7 +219,9 @@ mod tests {
 
         config.extend(map([("image.type", "squashfs")]));
         follow_image(&mut config, true);
-        check_own_keys(&config, &keys).unwrap_err();
-        usable::check_keys(&checkable(&config, &keys)).unwrap_err();
+        let error = check_own_keys(&config, &keys).unwrap_err();
+        assert!(error.to_string().contains("only applies to instances from OCI images"), "{error}");
+        let error = usable::check_keys(&checkable(&config, &keys)).unwrap_err();
+        assert!(error.to_string().contains("cannot contain line breaks"), "{error}");
     }
 }

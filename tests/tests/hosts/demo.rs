@@ -8,7 +8,7 @@ use std::{
 use anyhow::{Context, Result, ensure};
 use tests::{daemon::LIMIT, flavour::Flavour, keep, program, rack::Rack, wait::wait_until};
 
-use crate::commands::refused;
+use crate::commands::{refused, unanswered};
 
 #[test]
 fn the_demo_starts_and_stops() -> Result<()> {
@@ -39,9 +39,12 @@ fn the_demo_starts_and_stops() -> Result<()> {
     ensure!(second.contains("node5") && !second.contains("node1"), "{second}");
     demo(folder, &["power-off", "node1"])?;
     refused(demo(folder, &["exec", "node1", "true"]), "node1 is powered off")?;
-    ensure!(
-        demo(folder, &["exec", "node2", "sh", "-c", "lxc exec db -- ping -c 1 -W 1 web"]).is_err()
-    );
+    let ping = || demo(folder, &["exec", "node2", "sh", "-c", "lxc exec db -- ping -c 1 -W 1 web"]);
+    // The client itself can fail during an election.
+    let pinged = wait_until("the ping runs", LIMIT, || {
+        Some(ping()).filter(|result| !format!("{result:?}").contains("Error: "))
+    })?;
+    unanswered(pinged)?;
     refused(demo(folder, &["up"]), "already running")?;
     open_console(demo(folder, &["webui"])?.trim())?;
     demo(folder, &["power-off", "node3"])?;
@@ -53,7 +56,7 @@ fn the_demo_starts_and_stops() -> Result<()> {
     })?;
     demo(folder, &["down"])?;
     ensure!(!folder.exists());
-    ensure!(open_console(link).is_err(), "the relay has ended");
+    refused(open_console(link), "curl: (7)").context("the relay has ended")?;
     refused(demo(folder, &["exec", "node1", "true"]), "the demo is not running")?;
     keep::remove(folder.parent().unwrap_or(folder))
 }

@@ -15,6 +15,8 @@ use tests::{
     wait::wait_until,
 };
 
+use crate::commands::refused;
+
 #[test]
 fn a_killed_leader_causes_no_errors() -> Result<()> {
     run_cell("leader killed")
@@ -95,7 +97,8 @@ fn a_killed_member_becomes_offline_and_online_again() -> Result<()> {
     })?;
     wait_until("node3 has the new pool and no bridge", LIMIT, || {
         let pool = old.parent().is_some_and(Path::exists) && !old.exists();
-        (pool && rack.hosts[2].sh("ip link show br1").is_err()).then_some(())
+        (pool && refused(rack.hosts[2].sh("ip link show br1"), "does not exist").is_ok())
+            .then_some(())
     })?;
     rack.finish()
 }

@@ -9,6 +9,8 @@ use tests::{
     wait::wait_until,
 };
 
+use crate::commands::refused;
+
 /// The profile that people publish for Docker.
 const DOCKER: &str = "security.nesting=true security.syscalls.intercept.mknod=true security.syscalls.intercept.setxattr=true";
 /// Leaves a program in the container that creates a device file when `/begin` appears.
@@ -49,8 +51,7 @@ fn calls_are_intercepted_without_the_daemon_and_other_keys_are_checked() -> Resu
     let _daemon = Daemon::start_ready(host)?;
     // Changed keys only apply at the next start.
     host.lxc(&["profile", "unset", "default", "security.syscalls.intercept.mknod"])?;
-    host.sh(
-        "lxc exec web mknod /zero c 1 5 && lxc restart web && ! lxc exec web mknod /full c 1 7",
-    )?;
+    host.sh("lxc exec web mknod /zero c 1 5; lxc restart web")?;
+    refused(host.sh("lxc exec web mknod /full c 1 7"), "Operation not permitted")?;
     rack.finish()
 }

@@ -374,9 +374,11 @@ fn a_token_provides_its_configuration_and_reports_the_joiner() -> Result<()> {
     joiner.sh("mkdir /run/lxd-pool")?;
     let key = "storage-pool.local.source=/run/lxd-pool";
     let options = ["--expiry", "10m", "--failure-domain", "rack7", "--member-config", key];
-    for invalid in ["storage-pool.none.source=/x", "storage-pool.local.size=1GiB"] {
-        let added = first.lxc(&["cluster", "add", "x", "--member-config", invalid]);
-        ensure!(added.is_err(), "accepted {invalid}");
+    for (invalid, error) in [
+        ("storage-pool.none.source=/x", "Storage pool not found"),
+        ("storage-pool.local.size=1GiB", "Invalid option \"size\""),
+    ] {
+        refused(first.lxc(&["cluster", "add", "x", "--member-config", invalid]), error)?;
     }
     let printed = first.lxc(&[&["cluster", "add", "node2"][..], &options].concat())?;
     let token = printed.lines().last().unwrap_or_default().to_owned();

@@ -151,6 +151,8 @@ fn a_member_removed_while_stopped_reports_the_removal_and_can_join_again() -> Re
         &mut second.client(Flavour::Ours, &["cluster", "remove", "node3", "--force"])?,
         "no\n",
     )?;
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    ensure!(stderr.contains("User aborted delete operation"), "{stderr}");
     ensure!(!output.status.success() && cluster::members(first)?.len() == 3);
     let output = second.stdout(
         &mut second.client(Flavour::Debian, &["cluster", "rm", "node3", "--force"])?,

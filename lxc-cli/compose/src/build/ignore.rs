@@ -140,7 +140,8 @@ mod tests {
         }
 
         for text in ["a[", "a\\", "[z-a]"] {
-            assert!(Rules::parse(text).is_err(), "{text}");
+            let error = Rules::parse(text).map(drop).unwrap_err();
+            assert_eq!(error.to_string(), format!("\"{text}\" is not a valid pattern"));
         }
     }
 

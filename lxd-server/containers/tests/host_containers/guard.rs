@@ -158,13 +158,16 @@ fn the_kernel_enforces_the_lease_of_a_stopped_guard() {
     inside("guard::the_kernel_enforces_the_lease_of_a_stopped_guard", |sandbox| async move {
         let guard = guard_of(&sandbox);
         let (container, running) = sandbox.start("1", MAPPED);
-        guard.set_mark("1", Some(Mark::Guarded)).unwrap_err();
+        let error = guard.set_mark("1", Some(Mark::Guarded)).unwrap_err();
+        assert_eq!(error.kind(), ErrorKind::NotConnected);
         let pid = lease(&sandbox, SHORT);
         // The namespace of this test has only one sweeper.
         on_host(&format!("kill -STOP {pid} $(pgrep -x lxd-sweeper)"));
         // With a copy of the lock, the sweeper would prevent the next guard.
-        on_host("! ls -l /proc/$(pgrep -x lxd-sweeper)/fd | grep guard.pid");
-        guard.extend(now() + LONG).unwrap_err();
+        on_host("open=$(ls -l /proc/$(pgrep -x lxd-sweeper)/fd) && ! echo $open | grep guard.pid");
+        let error = guard.extend(now() + LONG).unwrap_err();
+        // The socket closes if the lease ends first.
+        assert!(matches!(error.kind(), ErrorKind::TimedOut | ErrorKind::NotConnected), "{error}");
         wait_for_end(&running);
         assert_eq!(container.ended(), None);
         assert!(!container.directory().join("ended").exists(), "the monitor was killed");

@@ -204,7 +204,8 @@ mod tests {
         let data = sample(10_000);
         let mut passed = Vec::new();
         let file = compressed(&data);
-        decompress(&mut &file[..file.len() / 2], &mut passed).unwrap_err();
+        let error = decompress(&mut &file[..file.len() / 2], &mut passed).unwrap_err();
+        assert_eq!(error.to_string(), "unexpected end of file");
         assert!(passed.len() > 5_000 && data.starts_with(&passed));
     }
 }

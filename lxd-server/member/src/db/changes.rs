@@ -185,7 +185,7 @@ mod tests {
         let db = database().await;
         let work = db.read_local(|tx| projects::list(tx).and(Err::<(), _>(Error::internal("no"))));
         let mut changes = db.changes();
-        changes.follow(work.boxed()).await.unwrap_err();
+        assert_eq!(changes.follow(work.boxed()).await.unwrap_err().message, "no");
 
         db.execute(UNRELATED).await.unwrap();
         assert!(wakes(&mut changes));

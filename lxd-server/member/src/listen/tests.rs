@@ -225,7 +225,8 @@ async fn the_certificate_is_replaced_without_rebinding() {
     let other = KeyPair::generate("cluster", &[]).unwrap();
     let public = tls::public_server(&other).unwrap();
     server.acceptors.send_replace(Acceptors { public, replica: None, domain: None });
-    assert!(open(address, server.client(), "lxd").await.is_err());
+    let error = open(address, server.client(), "lxd").await.map(drop).unwrap_err();
+    assert!(error.to_string().contains("invalid peer certificate"), "{error}");
     let client = tls::pinned_client(&other.fingerprint, &server.key_pair).unwrap();
     assert!(open(address, client, "lxd").await.is_ok());
 }

@@ -150,8 +150,9 @@ async fn only_errors_other_than_outages_count_as_failing() {
     let kinds = [Kind::Unavailable, Kind::Internal, Kind::Invalid];
     let daemon = Daemon::new::<0>(Stage::Open, kinds.map(Step::Fail));
     let mut since = Vec::new();
-    for _ in kinds {
-        daemon.tasks.run_once(NAME).await.unwrap_err();
+    for kind in kinds {
+        let error = daemon.tasks.run_once(NAME).await.unwrap_err();
+        assert_eq!(error.message, format!("{kind:?}"));
         since.push(daemon.status().failing_since);
     }
     assert!(since[0].is_none() && since[1].is_some() && since[2] == since[1], "{since:?}");

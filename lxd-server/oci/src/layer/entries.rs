@@ -208,11 +208,12 @@ mod tests {
     fn only_the_padding_at_the_end_may_be_missing() {
         let mut data = tarball("a", &[]);
         assert_eq!(count(&data[..516]).unwrap(), 1);
-        count(&data[..515]).unwrap_err();
-        count(&data[..100]).unwrap_err();
+        let is_damaged = |data: &[u8]| count(data).unwrap_err().to_string().contains("is damaged");
+        assert!(is_damaged(&data[..515]));
+        assert!(is_damaged(&data[..100]));
 
         data[0] ^= 1;
-        count(&data).unwrap_err();
+        assert!(is_damaged(&data));
     }
 
     #[test]

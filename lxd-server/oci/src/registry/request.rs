@@ -109,8 +109,10 @@ mod tests {
         let blob = Request { may_leave_tls: true, ..manifest.clone() };
 
         assert_eq!(manifest.redirect(&from, "/a").unwrap().as_str(), "https://registry.test/a");
-        manifest.redirect(&from, "http://registry.test/a").unwrap_err();
+        let error = manifest.redirect(&from, "http://registry.test/a").unwrap_err();
+        assert!(error.to_string().ends_with("from HTTPS to HTTP"), "{error}");
         blob.redirect(&from, "http://mirror.test/a").unwrap();
-        blob.redirect(&from, "file:///a").unwrap_err();
+        let error = blob.redirect(&from, "file:///a").unwrap_err();
+        assert!(error.to_string().ends_with("has an invalid URL"), "{error}");
     }
 }

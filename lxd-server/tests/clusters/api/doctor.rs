@@ -28,7 +28,8 @@ async fn viewers_see_a_broken_task_without_its_error() {
     let server = server().await;
     trust::create_cluster(&server).await;
     server.ctx.tasks.add(&(), Stage::Serving, "broken", |_| Broken);
-    server.ctx.tasks.run_once("broken").await.unwrap_err();
+    let error = server.ctx.tasks.run_once("broken").await.unwrap_err();
+    assert_eq!(error.message, "The task panicked: private");
 
     let key_pair = KeyPair::generate("audit", &[]).unwrap();
     let group = crate::group("audit", &["server /1.0 viewer"]);

@@ -72,7 +72,8 @@ fn only_a_certificate_renews_itself_and_its_sessions_end_with_it() -> Outcome {
     let url = identity("tls", "laptop");
     one.post(AUTH_GROUPS, group("ops", &[ADMIN]))?;
 
-    for collection in [TLS_IDENTITIES, CERTIFICATES] {
+    for (collection, error) in [(TLS_IDENTITIES, DENIED), (CERTIFICATES, "cannot belong to groups")]
+    {
         let old = key_pair();
         let new = key_pair();
         let mut request = entry("laptop", &old);
@@ -83,7 +84,7 @@ fn only_a_certificate_renews_itself_and_its_sessions_end_with_it() -> Outcome {
         let session = one.bearer(&log_in(&laptop, json!({}))?);
         let renewal = json!({"tls_certificate": new.certificate});
         rejected(session.patch(&url, renewal.clone()), DENIED);
-        laptop.patch(&url, json!({"groups": ["ops"]})).unwrap_err();
+        rejected(laptop.patch(&url, json!({"groups": ["ops"]})), error);
         laptop.patch(&url, renewal)?;
 
         let renewed = one.remote(Some(&new));

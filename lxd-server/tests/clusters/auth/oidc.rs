@@ -180,7 +180,7 @@ fn access_tokens_are_verified_once() -> Outcome {
     assert_eq!([&signed, &opaque].map(whoami), [OPS, OPS]);
 
     provider.server.abort();
-    one.block_on(&mut provider.server).unwrap_err();
+    assert!(one.block_on(&mut provider.server).unwrap_err().is_cancelled());
     assert_eq!([&signed, &opaque].map(whoami), [OPS, OPS]);
     rejected(one.bearer("new").get("/1.0"), "Cannot reach the identity provider");
     Ok(())

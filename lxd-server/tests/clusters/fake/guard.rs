@@ -120,14 +120,16 @@ async fn marked_containers_need_the_lease() {
     let dir = tempfile::tempdir().unwrap();
     let host = hosts.add(dir.path());
     let start = async || host.start(&prepared(&host).await).await;
+    let rejection = async || start().await.unwrap_err().to_string();
     let id = prepared(&host).await.id;
     start().await.unwrap();
-    host.set_mark(id, Some(Mark::Guarded)).await.unwrap_err();
+    let error = host.set_mark(id, Some(Mark::Guarded)).await.unwrap_err();
+    assert_eq!(error.kind(), io::ErrorKind::NotConnected);
     // On a busy machine, this short lease ends before it is confirmed.
     let _ = host.set_lease(since_boot() + containers::Guard::MARGIN.mul_f32(1.1)).await;
     host.end(id).unwrap().await.unwrap();
     assert_eq!(host.ended(id), None);
-    start().await.unwrap_err();
+    assert!(rejection().await.contains("no lease"));
 
     host.set_lease(since_boot() + Duration::from_secs(3600)).await.unwrap();
     start().await.unwrap();
@@ -136,11 +138,11 @@ async fn marked_containers_need_the_lease() {
     start().await.unwrap();
     host.set_mark(id, Some(Mark::Revoked)).await.unwrap();
     assert!(!host.is_running(id));
-    start().await.unwrap_err();
+    assert!(rejection().await.contains("may have taken over"));
 
     host.set_mark(id, Some(Mark::Guarded)).await.unwrap();
     host.cut_power();
-    start().await.unwrap_err();
+    assert!(rejection().await.contains("no lease"));
     host.set_mark(id, None).await.unwrap();
     start().await.unwrap();
     assert!(host.violations().is_empty());

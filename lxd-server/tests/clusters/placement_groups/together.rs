@@ -239,7 +239,7 @@ fn a_group_stays_and_runs_if_its_new_member_rejects_one_instance() -> Outcome {
     write(&one, "kept");
     std::fs::create_dir_all(two.path("local/containers/worker/foreign")).unwrap();
 
-    one.on("node2").relocate("db", json!({})).unwrap_err();
+    rejected(one.on("node2").relocate("db", json!({})), "lxd recover");
     assert_eq!(one.places(), all("Running node1"));
     assert_eq!(read(&one), ["kept"; 4]);
     wait_until_eq(|| two.stored(), "local/containers/worker");
@@ -442,9 +442,12 @@ fn a_client_needs_the_rights_for_every_instance_of_a_group() -> Outcome {
     let rights = rights.map(|right| format!("instance /1.0/instances/db?project=default {right}"));
     let client = one.identity("dba", &rights.each_ref().map(String::as_str))?;
     let request = json!({"name": "second", "disk_volumes_mode": "group"});
-    client.post("/1.0/instances/db/snapshots", request).unwrap_err();
-    restore(&client, "first").unwrap_err();
-    client.delete("/1.0/instances/db/snapshots/first?disk-volumes=group").unwrap_err();
+    rejected(client.post("/1.0/instances/db/snapshots", request), "not authorized");
+    rejected(restore(&client, "first"), "not authorized");
+    rejected(
+        client.delete("/1.0/instances/db/snapshots/first?disk-volumes=group"),
+        "not authorized",
+    );
 
     client.snapshot("/1.0/instances/db", "own")?;
     assert_eq!(one.snapshots("/1.0/instances/web")?, ["first"]);

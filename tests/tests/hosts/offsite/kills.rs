@@ -9,6 +9,7 @@ use super::{
     scene::{Scene, operations, wait_end},
     schedules::{SCHEDULED, pass_time, run_due},
 };
+use crate::commands::refused;
 
 const UNLIMIT: &str = "lxc backup target unset offsite limits.upload";
 
@@ -144,7 +145,7 @@ fn a_cancelled_backup_leaves_neither_snapshots_nor_a_blocking_lock() -> Result<(
     scene.run(0, "lxc restart --force web; lxc snapshot web; lxc delete web/snap0")?;
     let operation = operations(scene.host(0))?.pop().context("the backup is an operation")?;
     scene.run(0, &format!("lxc operation delete {}", operation["id"]))?;
-    ensure!(wait_end(client).is_err(), "the cancelled backup has succeeded");
+    refused(wait_end(client), "Error: ").context("the cancelled backup")?;
     scene.wait_inventory(&before)?;
     scene.run(0, "lxc backup prune offsite")?;
     scene.finish()
@@ -172,7 +173,7 @@ fn kill(scene: &mut Scene, victim: Victim, mut client: Child, restic: u32) -> Re
     match victim {
         Victim::Restic => {
             scene.run(0, &format!("kill -KILL {restic}"))?;
-            ensure!(wait_end(client).is_err(), "the command has succeeded without restic");
+            refused(wait_end(client), "Error: ").context("the command without restic")?;
         }
         Victim::Daemon => {
             client.kill()?;

@@ -130,6 +130,6 @@ mod tests {
         }
 
         fs::create_dir(volume.join(ROOTFS)).unwrap();
-        check_types(volume).unwrap_err();
+        assert!(matches!(check_types(volume), Err(Error::InvalidPart(_))));
     }
 }

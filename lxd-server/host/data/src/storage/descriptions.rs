@@ -171,7 +171,8 @@ mod tests {
         fs::create_dir_all(pool.path()).unwrap();
 
         let volume = Volume::custom("default", "data");
-        write(&pool, &volume, &Description::default()).await.unwrap_err();
+        let error = write(&pool, &volume, &Description::default()).await.unwrap_err();
+        assert!(matches!(error, Error::Host { action: "find", .. }), "{error}");
         assert_eq!(fs::read_dir(pool.path()).unwrap().count(), 0);
     }
 }

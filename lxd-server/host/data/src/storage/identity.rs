@@ -167,7 +167,8 @@ mod tests {
         let pool = Pool::for_test("one", "dir", root.path());
         renew(&pool, root.path()).unwrap();
 
-        renew(&pool, &root.path().join("missing")).unwrap_err();
+        let error = renew(&pool, &root.path().join("missing")).unwrap_err();
+        assert!(error.to_string().contains("/missing/"), "{error}");
         assert!(is_at(&pool, root.path()));
     }
 }

@@ -1,9 +1,10 @@
 //! Failovers and restore tests of single applications.
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result};
 use tests::failover::{Driver, Site, protection};
 
 use super::super::scene::{import, on_one_host, prints, server, wait_serving};
+use crate::commands::unanswered;
 use crate::import::{fails, script};
 use crate::instances::address;
 
@@ -25,7 +26,7 @@ fn an_isolated_application_is_fenced_and_continues_elsewhere_with_its_data() -> 
 
     site.rack.isolate(0)?;
     protection::wait(client, "web", "a takeover", |found| found.location != "node1")?;
-    ensure!(owner.sh("pgrep -x httpd").is_err(), "the former owner runs the program");
+    unanswered(owner.sh("pgrep -x httpd")).context("the former owner runs the program")?;
 
     wait_serving(client, "web")?;
     prints(client, "web", "cat /data/row /files/file; hostname -i", &format!("row file {own}"))?;

@@ -5,6 +5,7 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use tests::{daemon::LIMIT, failover::protection, ingress::Scene, wait::wait_until};
 
+use crate::commands::unanswered;
 use crate::ingress::serving::{URL, publish};
 
 /// The failover time of the test, and the 2 seconds that the next member may take.
@@ -53,7 +54,7 @@ fn an_evacuation_and_a_shutdown_hand_the_address_over() -> Result<()> {
     let has_proxy = "ss -Hltn sport = :80 | grep LISTEN";
 
     first.sh(&format!("lxc cluster evacuate {} --force", first.name))?;
-    wait_until("the former proxy ends", LIMIT, || first.sh(has_proxy).err())?;
+    wait_until("the former proxy ends", LIMIT, || unanswered(first.sh(has_proxy)).ok())?;
     let second = wait_until("another member has the address", LIMIT, || scene.location().ok())?;
     ensure!(scene.member(second).name != first.name);
 
@@ -67,6 +68,7 @@ fn an_evacuation_and_a_shutdown_hand_the_address_over() -> Result<()> {
 
     scene.member(second).sh("lxd shutdown")?;
     scene.wait_for(URL, "instance=web")?;
-    ensure!(scene.location()? == third && scene.member(second).sh(has_proxy).is_err());
+    ensure!(scene.location()? == third);
+    unanswered(scene.member(second).sh(has_proxy))?;
     scene.finish()
 }

@@ -3,6 +3,7 @@
 use anyhow::{Result, ensure};
 use tests::{cluster::Cluster, keep, ovn};
 
+use crate::commands::refused;
 use crate::demo::{Demo, demo};
 use crate::manual::{self, Page};
 use crate::ovn::scene::retry;
@@ -39,7 +40,7 @@ fn debians_client_uses_ovn_in_the_demo() -> Result<()> {
     let Demo(folder) = &Demo(keep::create()?.join("demo"));
     demo(folder, &["up"])?;
     demo(folder, &["ovn"])?;
-    ensure!(demo(folder, &["ovn"]).is_err(), "the demo already has OVN");
+    refused(demo(folder, &["ovn"]), "the demo already has OVN")?;
     let lxc =
         |line: &str| demo(folder, &["exec", "node3", "sh", "-c", &format!("/usr/bin/lxc {line}")]);
     lxc("launch demo:busybox left --network ovn0 --target node1")?;

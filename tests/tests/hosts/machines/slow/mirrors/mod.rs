@@ -12,6 +12,7 @@ use tests::{
     wait::wait_until,
 };
 
+use crate::commands::unanswered;
 use scene::Scene;
 
 /// The failpoints of a live move, and whether the owner passes them.
@@ -140,10 +141,8 @@ fn a_synchronous_replica_in_btrfs_loses_no_write_after_a_move() -> Result<()> {
     // The guest keeps its host, but no write of it may be acknowledged.
     scene.rack.isolate(1)?;
     scene.expect_failover()?;
-    ensure!(
-        scene.rack.hosts[1].sh("pgrep qemu-system").is_err(),
-        "the former owner runs the guest"
-    );
+    unanswered(scene.rack.hosts[1].sh("pgrep qemu-system"))
+        .context("the former owner runs the guest")?;
 
     scene.rack.restore_links()?;
     scene.start_writer()?;
