@@ -44,21 +44,8 @@ pub(crate) async fn change_and_compare<
     path: &str,
     shown: impl Fn(&Shown) -> String,
 ) -> anyhow::Result<Edited<Shown, Put>> {
-    change_with(ctx, client, path, shown, |_| Ok(())).await
-}
-
-/// Like [`change_and_compare`], and passes the new version to `complete` before it is sent.
-pub(crate) async fn change_with<Shown: DeserializeOwned, Put: DeserializeOwned + Serialize>(
-    ctx: &Context,
-    client: &Client,
-    path: &str,
-    shown: impl Fn(&Shown) -> String,
-    complete: impl Fn(&mut Put) -> anyhow::Result<()>,
-) -> anyhow::Result<Edited<Shown, Put>> {
-    let send = async |etag: &str, mut change: Put| {
-        complete(&mut change)?;
-        client.put(path, etag, &change).await.map(|()| change)
-    };
+    let send =
+        async |etag: &str, change: Put| client.put(path, etag, &change).await.map(|()| change);
 
     if !io::stdin().is_terminal() {
         let change = yaml::from_edited::<Put>(&ctx.ui.input_bytes().await?)?;

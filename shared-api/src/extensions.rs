@@ -64,9 +64,6 @@ pub const COPY_VOLUMES: &str = "instance_copy_disk_volumes";
 /// Exports that contain attached volumes, and refreshes that include them. LXD has neither.
 pub const EXPORT_VOLUMES: &str = "instance_export_disk_volumes";
 
-/// The field `restore_dry_run`. LXD does not have it.
-pub const RESTORE_DRY_RUN: &str = "instance_restore_dry_run";
-
 /// Applications have `oci.idle`, commands with an `account`, and logs with times and runs. Tags can be resolved.
 pub const APPLICATION_COMMANDS: &str = "application_commands";
 
@@ -444,7 +441,7 @@ pub const ALL: &[&str] = &[
     PASSWORDS,
     PROJECT_BOUNDARY,
     EXPORT_VOLUMES,
-    RESTORE_DRY_RUN,
+    "instance_restore_dry_run",
     REBUILD_CHECK,
     COPY_BETWEEN_CLUSTERS,
     APPLICATION_COMMANDS,

@@ -154,7 +154,6 @@ pub const INTERNAL_EVENTS: &str = "/internal/events";
 pub const INTERNAL_IMAGE: &str = "/internal/images/{fingerprint}/{part}";
 pub const INTERNAL_INSTANCES: &str = "/internal/instances";
 pub const INTERNAL_INSTANCE_DATA: &str = "/internal/instances/{id}/data";
-pub const INTERNAL_CHANGE_FORMATS: &str = "/internal/change-formats";
 pub const INTERNAL_INSTANCE_MEMORY: &str = "/internal/instances/{id}/memory";
 pub const INTERNAL_INSTANCE_MOVE: &str = "/internal/instances/{id}/move";
 pub const INTERNAL_INSTANCE_SNAPSHOT: &str = "/internal/instances/{id}/snapshot";

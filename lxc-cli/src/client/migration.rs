@@ -49,7 +49,7 @@ struct Waiting<'a> {
     secret: String,
 }
 
-/// Returns whether two servers can copy to each other. LXD and release 0.5 have other protocols.
+/// Returns whether two servers can copy to each other. LXD has another protocol.
 pub(crate) async fn can_migrate(one: &Client, other: &Client) -> anyhow::Result<bool> {
     let extension = extensions::COPY_BETWEEN_CLUSTERS;
     Ok(one.supports(extension).await? && other.supports(extension).await?)

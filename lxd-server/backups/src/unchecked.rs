@@ -1,8 +1,8 @@
 //! Backups whose upload has ended, but whose problems and sizes were never recorded.
 //!
 //! A run records a flaw under its own name before the upload, tags the snapshot with that name, and deletes this *mark* in
-//! the transaction that records the checks. Marks also show the runs in progress, and members of 0.5 rely on them. Without
-//! the database, such a backup is recognised by its missing [notice](super::notices).
+//! the transaction that records the checks. Marks also show the runs in progress. Without the database, such a backup is
+//! recognised by its missing [notice](super::notices).
 
 use super::access::Access;
 use super::catalog::Entry;

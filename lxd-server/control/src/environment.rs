@@ -4,7 +4,7 @@
 use host::instance::Runtime;
 use host::{facts, network, resources, storage};
 use lxd_member::context::Context;
-use lxd_member::db::tables::{objects, preceding};
+use lxd_member::db::tables::objects;
 use lxd_member::error::{ErrorContext, Result};
 use lxd_member::release;
 use lxd_resources::model::member;
@@ -16,13 +16,6 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::LazyLock;
-
-/// Returns the API extensions that clients can use, whichever member their request is forwarded to.
-pub async fn usable_extensions(ctx: &Context) -> impl Iterator<Item = &'static str> {
-    let is_upgraded = ctx.db.read_local(preceding::is_gone).await.unwrap_or(true);
-    release::extensions()
-        .filter(move |name| is_upgraded || !preceding::IGNORED_EXTENSIONS.contains(name))
-}
 
 /// Returns the hardware of this host.
 pub async fn resources() -> Result<Resources> {

@@ -102,27 +102,26 @@ mod tests {
 
     /// Members compare their schemas as text, which SQLite rewrites in each `ALTER TABLE`.
     #[test]
-    fn sqlite_writes_the_same_schema_as_in_release_0_5() {
+    fn sqlite_writes_the_same_schema_as_in_release_0_6() {
         let select = "SELECT sql FROM sqlite_schema WHERE sql IS NOT NULL ORDER BY type, name";
-        let released = "3ea04e7b039298730f33e5efbcc97cdeb6ddf743949273f7e417e7fe5f8132e1";
+        let released = "5ed8d9a34c6e19ee8be61b0e56c6a6bb8e5428e0b7ec14f3bd3461747635ec2a";
 
-        assert_eq!(fingerprint(in_release_0_5(select).as_bytes()), released);
+        assert_eq!(fingerprint(in_release_0_6(select).as_bytes()), released);
     }
 
-    /// The leader replays the statements of other members, and 0.5 reads devices in this way.
+    /// The leader replays the statements of other members, and 0.6 reads devices in this way.
     #[test]
-    fn sqlite_keeps_the_json_of_a_subquery_as_in_release_0_5() {
-        let select =
-            "SELECT json_object('config', (SELECT json_group_object(key, value) FROM config))";
+    fn sqlite_keeps_the_json_of_a_subquery_as_in_release_0_6() {
+        let select = "SELECT json_object('config', json((SELECT json_group_object(key, value) FROM config)))";
 
-        assert_eq!(in_release_0_5(select), r#"{"config":{}}"#);
+        assert_eq!(in_release_0_6(select), r#"{"config":{}}"#);
     }
 
     /// Returns the texts that a query selects from an empty database of that release.
-    fn in_release_0_5(select: &'static str) -> String {
+    fn in_release_0_6(select: &'static str) -> String {
         let mut connection = Connection::open(&OpenOptions::new(":memory:")).unwrap();
         let texts = connection.transaction(|tx| {
-            tx.execute_all(&SCHEMA[..32].concat()).map_err(Error::Sql)?;
+            tx.execute_all(&SCHEMA[..35].concat()).map_err(Error::Sql)?;
             tx.fetch_all(sqlx::query_scalar::<_, String>(select)).map_err(Error::Sql)
         });
         texts.unwrap().concat()

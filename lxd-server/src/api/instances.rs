@@ -58,11 +58,9 @@ pub(super) fn routes() -> Router {
         .or(Action::ManageBackups)
         .rejects(&[unsupported::MOVE_PROFILES])
         .at(Owner::ChosenBy(choose_owner));
-    let data = get(is_unsendable).post(send_data);
     let internal = Router::new(Scope::Server)
         .route(paths::INTERNAL_INSTANCES, get(states).post(change_states).needs(Action::Coordinate))
-        .route(paths::INTERNAL_INSTANCE_DATA, data.needs(Action::Coordinate))
-        .route(paths::INTERNAL_CHANGE_FORMATS, get(change_formats).needs(Action::Coordinate))
+        .route(paths::INTERNAL_INSTANCE_DATA, post(send_data).needs(Action::Coordinate))
         .merge(moves::routes())
         .merge(snapshots::internal_routes());
     Router::new(Scope::Project)
@@ -377,16 +375,6 @@ async fn change_states(
     Body(request): Body<StateChanges>,
 ) -> Result<Sync<Vec<String>>> {
     request.serve(&ctx, who).await.map(Sync)
-}
-
-/// Lists the formats in which a member of the preceding release can request the changes of a volume.
-async fn change_formats() -> Sync<impl serde::Serialize> {
-    Sync(transfer::CHANGE_FORMATS)
-}
-
-/// Keeps a member of the preceding release from requesting its streams of btrfs.
-async fn is_unsendable() -> Sync<bool> {
-    Sync(true)
 }
 
 /// Offers the data of a volume to another member.

@@ -13,10 +13,11 @@ use crate::http::respond::{Empty, Sync, Tagged};
 use crate::http::routing::{Router, Scope, get, put};
 use lxd_control::auth::oidc;
 use lxd_control::cluster::server_config::{self, OmittedKeys};
-use lxd_control::environment::{environment, usable_extensions};
+use lxd_control::environment::environment;
 use lxd_member::access::{Action, Caller, Entity};
 use lxd_member::context::Context;
 use lxd_member::error::Result;
+use lxd_member::release;
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {
@@ -88,7 +89,7 @@ async fn untrusted(ctx: &Context, caller: &Caller) -> ServerUntrusted {
     }
 
     ServerUntrusted {
-        api_extensions: usable_extensions(ctx).await.map(Into::into).collect(),
+        api_extensions: release::extensions().map(Into::into).collect(),
         api_status: "stable".to_owned(),
         api_version: "1.0".to_owned(),
         auth: "untrusted".to_owned(),

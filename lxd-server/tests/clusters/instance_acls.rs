@@ -1,4 +1,4 @@
-//! The ACLs and ports that the console creates for one instance.
+//! The ACLs that the console creates for one instance.
 
 use super::network_rows::{add, without_tasks};
 use super::*;
@@ -37,26 +37,5 @@ fn the_rules_of_an_instance_follow_its_address_also_after_a_rename() -> Outcome 
     one.patch("/1.0/instances/shop", nic("10.9.0.6"))?;
     assert_eq!(addresses("instance-web")?, json!(["10.9.0.5", "10.9.0.6,10.9.0.50", "10.9.0.6"]));
     assert_eq!(addresses("other")?, original);
-    Ok(())
-}
-
-#[test]
-fn the_ports_of_the_console_no_longer_lead_to_the_loopback() -> Outcome {
-    let [one] = cluster()?;
-    let port = |number: u16| {
-        let listen = format!("tcp:0.0.0.0:{number}");
-        json!({"type": "proxy", "listen": listen, "connect": "tcp:127.0.0.1:80"})
-    };
-    let nic = json!({"type": "nic", "nictype": "p2p"});
-    one.init("web", json!({"devices": {"eth0": nic, "tcp-8080": port(8080), "own": port(8081)}}))?;
-    one.init("offline", json!({"devices": {"tcp-8082": port(8082)}}))?;
-    one.block_on(one.ctx().tasks.run_once("loopback-ports")).unwrap();
-
-    let devices = &one.get(WEB)?["devices"];
-    assert_eq!(devices["tcp-8080"]["connect"], "tcp:0.0.0.0:80");
-    assert_eq!(devices["tcp-8080"]["publish"], "true");
-    assert_eq!(devices["own"], port(8081));
-    // A published port would prevent the start of an instance without a NIC.
-    assert_eq!(one.get("/1.0/instances/offline")?["devices"]["tcp-8082"], port(8082));
     Ok(())
 }

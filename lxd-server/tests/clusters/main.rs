@@ -47,6 +47,7 @@ mod lifecycle;
 mod links;
 mod lists;
 mod live_moves;
+mod loopback_ports;
 mod lost_quorum;
 mod machine_exports;
 mod machine_hardware;

@@ -4,7 +4,6 @@ use super::attached_snapshots::{restore_all, snapshot_all};
 use super::failover::wait_until_guarded;
 use super::replicas::{DATA, FILES, WEB, replicate, replicated};
 use super::*;
-use lxd_member::error::ErrorContext;
 
 /// Creates the service `web` on node1, with a volume and a snapshot of both.
 fn prepare(one: &Member, mut request: Value) -> Outcome {
@@ -41,20 +40,11 @@ fn a_snapshot_is_restored_after_a_failover() -> Outcome {
 }
 
 #[test]
-fn a_move_leaves_them_behind_while_a_member_would_not_expect_them() -> Outcome {
-    let [one, _two, mut three] = cluster()?;
+fn a_move_takes_them_along() -> Outcome {
+    let [one, _two] = cluster()?;
     prepare(&one, json!({}))?;
     detach(&one)?;
     one.on("node2").relocate("web", json!({}))?;
-    assert_eq!(one.get(DATA)?["location"], "node2");
-
-    three.stop(lxd_server::daemon::StopReason::Restart);
-    let earlier = "UPDATE nodes SET api_extensions = 349 WHERE name = 'node3'";
-    let written =
-        one.ctx().db.write_idempotent(|tx| tx.execute(earlier).context("write").map(drop));
-    one.block_on(written).unwrap();
-
-    one.on("node1").relocate("web", json!({}))?;
     assert_eq!(one.get(DATA)?["location"], "node2");
     Ok(())
 }

@@ -78,7 +78,7 @@ impl Platform {
         Some(Self { machine, features, vendors: ByVendor::new() })
     }
 
-    /// Sets the vendor of a host's CPU, such as `GenuineIntel`. Any other text removes all vendors.
+    /// Sets the vendor of a host's CPU, such as `GenuineIntel`. An unknown one leaves the host without a vendor.
     #[must_use]
     pub fn of_vendor(self, id: &str) -> Self {
         let known = VENDORS.into_iter().filter(|(known, _)| *known == id);

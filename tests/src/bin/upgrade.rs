@@ -24,11 +24,7 @@ fn main() -> Result<()> {
         [("data", stored::record), ("interface", interface::record)];
     let mut outcomes = Vec::new();
     for release in Release::all()? {
-        let chosen: &[_] = match release.is_preceding()? {
-            _ if arguments.record => &recording,
-            true => &scenarios::PRECEDING,
-            false => &scenarios::EARLIER,
-        };
+        let chosen = if arguments.record { recording.to_vec() } else { scenarios::of(release)? };
         for (name, scenario) in chosen {
             let name = format!("{release} {name}");
             let start = Instant::now();

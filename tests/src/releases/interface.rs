@@ -20,8 +20,8 @@ pub const COMMANDS: &str = "commands.txt";
 pub const ROUTES: &str = "routes.txt";
 /// The file with the keys in [`KEY_TABLES`].
 pub const KEYS: &str = "keys.txt";
-/// The source file with the paths of the API.
-pub const PATHS: &str = "shared-api/src/paths.rs";
+/// The module with the paths of the API, which has a file and a folder.
+const PATHS: [&str; 2] = ["shared-api/src/paths.rs", "shared-api/src/paths"];
 /// The generated reference of the configuration keys.
 pub const KEY_TABLES: &str = "man/guide/configuration.md";
 
@@ -43,7 +43,7 @@ pub fn record(release: Release) -> Result<()> {
     let rack = Rack::new(&format!("routes-{release}"), flavour, 1)?;
     Daemon::start_ready(&rack.hosts[0])?;
     let mut routes = BTreeSet::new();
-    for path in public_paths(&source(release, PATHS)?) {
+    for path in released_paths(release)? {
         for method in ["GET", "POST", "PUT", "PATCH", "DELETE"] {
             let route = format!("{method} {path}");
             routes.extend(has_route(&Api::of(&rack.hosts[0]), &route)?.then_some(route));
@@ -77,10 +77,14 @@ pub fn help(flavour: Flavour, line: &str) -> Result<String> {
     program::stdout(command.env("HOME", "/nonexistent").args(words).arg("--help"), "")
 }
 
-/// Returns the paths below `/1.0` in the text of [`PATHS`].
-pub fn public_paths(source: &str) -> impl Iterator<Item = &str> {
-    let constants = source.lines().take_while(|line| !line.starts_with("#[cfg(test)]"));
-    constants.filter_map(|line| line.split('"').nth(1)).filter(|path| path.starts_with("/1.0"))
+/// Returns the paths below `/1.0` of the present code.
+pub fn present_paths() -> Result<Vec<String>> {
+    let [file, folder] = PATHS.map(|path| workspace().join(path));
+    let mut paths = public_paths(&fs::read_to_string(file)?);
+    for entry in fs::read_dir(folder)? {
+        paths.extend(public_paths(&fs::read_to_string(entry?.path())?));
+    }
+    Ok(paths)
 }
 
 /// Sends a request without a body to a route such as `GET /1.0/profiles/{name}`, and returns status and body. `name`
@@ -183,6 +187,25 @@ fn listed(text: &str, opening: &str) -> Vec<String> {
         .flat_map(|(list, _)| list.split(','))
         .map(|word| word.trim().to_owned())
         .collect()
+}
+
+/// Returns the paths below `/1.0` of a release.
+fn released_paths(release: Release) -> Result<Vec<String>> {
+    let mut git = program::command("git");
+    git.current_dir(workspace()).args(["ls-tree", "-r", "--name-only", &release.to_string()]);
+
+    let mut paths = Vec::new();
+    for file in program::stdout(git.args(PATHS), "")?.lines() {
+        paths.extend(public_paths(&source(release, file)?));
+    }
+    Ok(paths)
+}
+
+/// Returns the paths below `/1.0` in a file of [`PATHS`].
+fn public_paths(source: &str) -> Vec<String> {
+    let constants = source.split("pub const ").skip(1);
+    let values = constants.filter_map(|constant| constant.split(';').next()?.split('"').nth(1));
+    values.filter(|path| path.starts_with("/1.0")).map(str::to_owned).collect()
 }
 
 /// Returns a file of the release's commit.

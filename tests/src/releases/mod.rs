@@ -4,6 +4,7 @@ mod colleagues;
 pub mod interface;
 pub mod objects;
 pub mod protected;
+mod published;
 pub mod requests;
 pub mod scenarios;
 pub mod stored;

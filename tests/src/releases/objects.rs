@@ -7,7 +7,7 @@ use reqwest::Method;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{colleagues, lxc, protected, teams};
+use super::{colleagues, lxc, protected, published, teams};
 use crate::{
     api::{Api, block_on},
     host::Host,
@@ -149,6 +149,10 @@ impl Objects {
             colleagues::create(first)?;
             urls.extend(colleagues::URLS);
         }
+        if api.get(published::INGRESSES).is_ok() {
+            published::create(first)?;
+            urls.extend(published::URLS);
+        }
         lxc(first, first.flavour, TOKENS)?;
         let read = |url: &str| Ok((url.to_owned(), api.get(url).context(url.to_owned())?));
         urls.into_iter().map(read).collect::<Result<_>>().map(Self)
@@ -169,6 +173,11 @@ impl Objects {
     /// Returns whether the release has the objects of [`teams`].
     pub(super) fn have_teams(&self) -> bool {
         self.0.contains_key(teams::GROUPS)
+    }
+
+    /// Returns whether the release has the objects of [`published`].
+    pub(super) fn have_ingresses(&self) -> bool {
+        self.0.contains_key(published::INGRESSES)
     }
 
     /// Checks that node1 shows every field of every object as the release did, and that the tokens, the settings of
@@ -209,6 +218,9 @@ impl Objects {
         }
         if self.0.contains_key(colleagues::URLS[0]) {
             colleagues::change(first)?;
+        }
+        if self.have_ingresses() {
+            published::change(first)?;
         }
 
         let export = Api::of(first).request(Method::GET, "/1.0/instances/web/backups/kept/export");

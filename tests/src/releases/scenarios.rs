@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 
-use super::{Release, lxc, objects::Objects, protected, requests, teams, three_hosts};
+use super::{Release, lxc, objects::Objects, protected, published, requests, teams, three_hosts};
 use crate::{
     api::Api,
     cluster::{self, BRIDGE, Cluster},
@@ -24,7 +24,7 @@ use crate::{
 pub type Scenario = fn(Release) -> Result<()>;
 
 /// The scenarios for the preceding release, which serves beside the present one, with their names.
-pub const PRECEDING: [(&str, Scenario); 6] = [
+const PRECEDING: [(&str, Scenario); 6] = [
     ("one-by-one", one_by_one),
     ("all-at-once", all_at_once),
     ("boundary", boundary),
@@ -34,8 +34,11 @@ pub const PRECEDING: [(&str, Scenario); 6] = [
 ];
 
 /// The scenarios for all earlier releases.
-pub const EARLIER: [(&str, Scenario); 3] =
+const EARLIER: [(&str, Scenario); 3] =
     [("all-at-once", all_at_once), ("interrupted-joins", interrupted_joins), ("skipped", skipped)];
+
+/// The last release without the boundary of restricted projects, whose bridges were open to the LAN.
+const WITHOUT_BOUNDARY: &str = "9b6dd496";
 
 /// Objects that the stored data directories lack, because they are large.
 const BTRFS: &str = "
@@ -58,6 +61,19 @@ const JOINS: [(&str, bool); 4] = [
     ("join: networks created", false),
     ("join: activated", true),
 ];
+
+/// Returns the scenarios for a release, with their names.
+pub fn of(release: Release) -> Result<Vec<(&'static str, Scenario)>> {
+    if release.is_preceding()? {
+        return Ok(PRECEDING.to_vec());
+    }
+
+    let mut all = EARLIER.to_vec();
+    if release.to_string() == WITHOUT_BOUNDARY {
+        all.push(("boundary", boundary));
+    }
+    Ok(all)
+}
 
 /// A cluster of three with every kind of object, and with running containers if its release has them.
 struct Filled {
@@ -108,6 +124,9 @@ impl Filled {
             if self.objects.have_teams() {
                 teams::use_objects(host, client)?;
             }
+            if self.objects.have_ingresses() {
+                published::use_objects(host, client)?;
+            }
         }
         if self.objects.have_instances() {
             requests::move_around(first, client)?;
@@ -154,29 +173,28 @@ fn one_by_one(release: Release) -> Result<()> {
 /// Stops all daemons, and then starts the present one on each host.
 fn all_at_once(release: Release) -> Result<()> {
     let mut filled = Filled::new("all-at-once", release)?;
-    filled.daemons.drain(..).try_for_each(|daemon| daemon.stop().map(drop))?;
-    for host in &mut filled.rack.hosts {
-        host.flavour = Flavour::Ours;
-        filled.daemons.push(Daemon::start(host)?);
-    }
-    for (daemon, host) in filled.daemons.iter_mut().zip(&filled.rack.hosts) {
-        daemon.wait_ready(host)?;
-    }
+    replace_all(&mut filled.rack.hosts, &mut filled.daemons)?;
     filled.check("upgraded", Flavour::Ours)?;
     filled.finish()
 }
 
-/// Checks that running instances of the last release end up inside the boundary, and that their LAN keeps its access.
+/// Checks that running instances end up inside the boundary, and that their LAN keeps the access that it had.
 fn boundary(release: Release) -> Result<()> {
     let mut rack = Rack::new(&format!("boundary-{release}"), Flavour::Released(release), 2)?;
     let mut daemons = Cluster::form(&rack)?.daemons;
     image::busybox()?.import(&rack.hosts[0])?;
     rack.add(Flavour::Ours)?;
     let parties = Parties::create(&rack)?;
-    (0..2).try_for_each(|index| replace(&mut rack, &mut daemons, index))?;
+    if release.is_preceding()? {
+        (0..2).try_for_each(|index| replace(&mut rack, &mut daemons, index))?;
+    } else {
+        replace_all(&mut rack.hosts[..2], &mut daemons)?;
+    }
 
     let mut matrix = parties.by_default();
-    reach::allow(&mut matrix, reach::LAN, &["c1", "c2", "d1", "d2"]);
+    if release.to_string() == WITHOUT_BOUNDARY {
+        reach::allow(&mut matrix, reach::LAN, &["c1", "c2", "d1", "d2"]);
+    }
     parties.expect(&rack, &matrix)?;
     rack.finish()
 }
@@ -301,6 +319,19 @@ fn replace(rack: &mut Rack, daemons: &mut Vec<Daemon>, index: usize) -> Result<(
     daemons.remove(index).stop()?;
     rack.hosts[index].flavour = Flavour::Ours;
     daemons.insert(index, Daemon::start_ready(&rack.hosts[index])?);
+    Ok(())
+}
+
+/// Stops the daemons of all hosts, starts the present ones, and waits until they are ready.
+fn replace_all(hosts: &mut [Host], daemons: &mut Vec<Daemon>) -> Result<()> {
+    daemons.drain(..).try_for_each(|daemon| daemon.stop().map(drop))?;
+    for host in &mut *hosts {
+        host.flavour = Flavour::Ours;
+        daemons.push(Daemon::start(host)?);
+    }
+    for (daemon, host) in daemons.iter_mut().zip(&*hosts) {
+        daemon.wait_ready(host)?;
+    }
     Ok(())
 }
 

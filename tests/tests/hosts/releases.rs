@@ -14,9 +14,7 @@ use tests::{
     wait::wait_until,
 };
 
-const PRECEDING_SCHEMA: u64 = 32;
-/// A change that members of the preceding release would not understand.
-const NEW_KEY: [&str; 3] = ["config", "set", "backups.expected=false"];
+const PRECEDING_SCHEMA: u64 = 35;
 
 #[test]
 fn stored_clusters_serve_before_and_after_the_upgrade_of_their_schema() -> Result<()> {
@@ -72,7 +70,6 @@ fn upgrade(release: Release) -> Result<()> {
     }
     objects.check(first)?;
     get_everything(first)?;
-    check_new_features_wait(first)?;
     // A follower also sends its statements to the leader.
     let follower = &rack.hosts[1 - cluster::leader(&rack, first)?];
     let round = requests::begin_round(follower, Flavour::Ours)?;
@@ -87,9 +84,6 @@ fn upgrade(release: Release) -> Result<()> {
 
     Daemon::start_ready(third)?;
     cluster::wait_online(first, 3)?;
-    wait_until("new keys are accepted", LIMIT, || third.lxc(&NEW_KEY).ok())?;
-    third.lxc(&["config", "unset", "backups.expected"])?;
-    ensure!(offers_new_extension(third)?);
     requests::end_round(third, Flavour::Ours, round)?;
     cluster::check_host(third)?;
     if objects.have_protection() {
@@ -100,23 +94,9 @@ fn upgrade(release: Release) -> Result<()> {
     rack.finish()
 }
 
-/// Checks that the features of the present release are rejected while a member of the preceding one remains.
-fn check_new_features_wait(first: &Host) -> Result<()> {
-    ensure!(!offers_new_extension(first)?, "an owner of the release would ignore a dry run");
-    let error = format!("{:?}", first.lxc(&NEW_KEY));
-    ensure!(error.contains("finish the upgrade"), "{error}");
-    Ok(())
-}
-
-fn offers_new_extension(host: &Host) -> Result<bool> {
-    let extensions = Api::of(host).get("/1.0")?["api_extensions"].to_string();
-    Ok(["instance_restore_dry_run", "\"ingress\""].iter().any(|name| extensions.contains(name)))
-}
-
 /// Checks that no GET route of the present release fails with an internal error.
 fn get_everything(host: &Host) -> Result<()> {
-    let source = fs::read_to_string(workspace().join(interface::PATHS))?;
-    for path in interface::public_paths(&source) {
+    for path in interface::present_paths()? {
         let name: fn(&str) -> &str = |collection| match collection {
             "members" => "node1",
             "networks" => BRIDGE,

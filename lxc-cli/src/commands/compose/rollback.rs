@@ -4,7 +4,7 @@ use anyhow::{Context as _, ensure};
 use reqwest::Method;
 use shared_api::config::stack::RETIRED;
 use shared_api::instances::{InstanceFull, InstancePut, InstanceSnapshot, WHOLE_GROUP};
-use shared_api::{extensions, paths};
+use shared_api::paths;
 
 use super::power::{self, Grace, WaitOptions};
 use super::snapshots::{self, Snapshot};
@@ -118,9 +118,7 @@ async fn restore(
         restore_disk_volumes_mode: WHOLE_GROUP.to_owned(),
         ..InstancePut::default()
     };
-    if let Some(url) = &url
-        && stack.client.supports(extensions::RESTORE_DRY_RUN).await?
-    {
+    if let Some(url) = &url {
         let trial = InstancePut { restore_dry_run: true, ..request.clone() };
         let checked = Box::pin(stack.client.run(Method::PUT, url, &trial)).await;
         checked.context("The rollback would fail, so no service was stopped")?;

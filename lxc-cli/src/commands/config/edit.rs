@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use shared_api::config::server::TRUST_PASSWORD;
-use shared_api::config::{self, Map, secrets};
+use shared_api::config::{self, Map};
 use shared_api::instances::{Instance, InstancePut, InstanceSnapshot, InstanceSnapshotPut};
 use shared_api::server::{Server, ServerPut};
 use shared_api::{paths, yaml};
@@ -77,19 +77,12 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
     configured::edit_located(ctx, client, name, path, shown).await
 }
 
-/// Edits the keys of a server. Servers of the preceding release would store the placeholder of a secret, so it is replaced here.
+/// Edits the keys of a server.
 async fn server(ctx: &Context, subject: &ConfigOwner) -> anyhow::Result<()> {
-    let stored = subject.config(ctx).await?;
-    let restore = |keys: &mut ServerKeys| {
-        for (key, value) in &mut keys.config {
-            *value = secrets::restore(key, value, stored.get(key).and_then(Value::as_str))?;
-        }
-        Ok(())
-    };
     let shown = |server: &Server| {
         format!("{SERVER_HELP}{}", super::show::server(server.config.clone().unwrap_or_default()))
     };
 
     let path = paths::with_query(paths::API, &subject.target());
-    editor::change_with(ctx, &subject.client(ctx)?, &path, shown, restore).await.map(drop)
+    editor::change::<_, ServerKeys>(ctx, &subject.client(ctx)?, &path, shown).await
 }

@@ -175,7 +175,7 @@ impl Transfer<'_> {
     async fn export_and_import(&self) -> anyhow::Result<()> {
         ensure!(
             !self.name.contains('/'),
-            "Snapshots cannot be copied from or to LXD or release 0.5; copy the snapshot to an instance first"
+            "Snapshots cannot be copied from or to LXD; copy the snapshot to an instance first"
         );
         self.require_vacant().await?;
         let overrides = self.overrides();
@@ -310,7 +310,7 @@ impl Transfer<'_> {
             Err(error) if is_missing(&error) => Ok(()),
             Err(error) => Err(error),
             Ok(_) if self.request.source.refresh => {
-                bail!("Copies cannot be refreshed from or to LXD or release 0.5")
+                bail!("Copies cannot be refreshed from or to LXD")
             }
             Ok(_) => bail!("Instance \"{}\" already exists", self.request.name),
         }

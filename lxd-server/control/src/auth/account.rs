@@ -109,12 +109,12 @@ impl<'a> Account<'a> {
             Error::invalid("Wrong code; check the secret in the app, and the clock of its device")
         })?;
         let sealed = secret.seal(hasher(ctx), &request.password).await?;
-        let new = ctx.db.read(recovery_codes::are_supported).await?.then(recovery::generate);
+        let new = recovery::generate();
 
         let codes = Codes { used_step, ..Codes::default() };
         let edit = |present| Password { totp: Some(sealed.clone()), codes, ..present };
-        self.save(ctx, "identity-totp-enabled", edit, new.as_ref()).await?;
-        Ok(new.unwrap_or_default())
+        self.save(ctx, "identity-totp-enabled", edit, Some(&new)).await?;
+        Ok(new)
     }
 
     async fn save(

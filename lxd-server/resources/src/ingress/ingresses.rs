@@ -10,7 +10,7 @@ use base::id::MemberId;
 use lxd_member::access::Caller;
 use lxd_member::context::Context;
 use lxd_member::db::tables::ingresses::{self as table, StoredIngress};
-use lxd_member::db::tables::{members, preceding, routes};
+use lxd_member::db::tables::{members, routes};
 use lxd_member::db::{Database, Tx, new_id};
 use lxd_member::error::{Error, Result};
 use lxd_member::history::{self, Detailed};
@@ -57,8 +57,8 @@ pub async fn create(ctx: &Context, who: &Caller, request: IngressesPost) -> Resu
     let config = secrets::restore(config, &Map::new())?;
 
     let read = ctx.db.read(|tx| {
-        preceding::require_gone(tx)?;
-        Ok((site(tx, &listen_address, &member)?, table::by_name(tx, &name)?.is_some()))
+        let site = site(tx, &listen_address, &member)?;
+        Ok((site, table::by_name(tx, &name)?.is_some()))
     });
     let (site, exists) = read.await?;
 

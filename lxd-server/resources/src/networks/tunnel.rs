@@ -11,8 +11,8 @@ use host::network::{Tunnel, driver};
 use lxd_member::context::Context;
 use lxd_member::db::Tx;
 use lxd_member::db::tables::addresses::{self, MEMBER_KEY, Owner};
+use lxd_member::db::tables::members;
 use lxd_member::db::tables::objects::{NETWORKS, Object};
-use lxd_member::db::tables::{members, preceding};
 use lxd_member::error::{Error, Result};
 use shared_api::config::Map;
 use shared_api::config::encryption::port as wireguard_port;
@@ -77,16 +77,14 @@ pub(crate) fn check_segment(tx: &mut Tx<'_>, network: &Object) -> Result<()> {
             )));
         }
         if own_port.is_some() {
-            check_shared_link(tx, network, other)?;
+            check_shared_link(network, other)?;
         }
     }
     Ok(())
 }
 
 /// Checks that two encrypted networks can use the same link, which has one address on each member.
-fn check_shared_link(tx: &mut Tx<'_>, network: &Object, other: &Object) -> Result<()> {
-    preceding::require_gone(tx)?;
-
+fn check_shared_link(network: &Object, other: &Object) -> Result<()> {
     for part in &network.parts {
         let own = Tunnel::chosen_address(&part.config);
         let theirs = Tunnel::chosen_address(&other.config_on(part.node));

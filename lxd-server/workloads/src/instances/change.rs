@@ -21,6 +21,7 @@ use lxd_resources::model::projects::{self, Place};
 use lxd_resources::model::protect;
 use lxd_resources::model::root_disk;
 use lxd_resources::networks::targets;
+use lxd_resources::owned;
 use serde::Deserialize;
 use shared_api::architecture::Architecture;
 use shared_api::config::hardware::{self as hardware_keys, Platform};
@@ -128,7 +129,7 @@ pub(super) async fn change_locked(
     let platform = match former.row.kind.needs_hypervisor()
         && hardware_keys::is_incomplete(&requested.config)
     {
-        true => Some(Box::pin(hardware::choose(ctx, place.who, place.project)).await?),
+        true => Some(Box::pin(owned::shared_platform(ctx, place.who, place.project)).await?),
         false => None,
     };
 
@@ -197,6 +198,7 @@ async fn apply_change(ctx: &Context, former: &Expanded) -> Result<()> {
         &usable::changed(&former.devices, &devices),
     );
     admission::check_on_host(ctx, row.kind, &config, &devices, &changes).await?;
+    Box::pin(super::loopback_ports::after_write(ctx, id)).await;
     apply::apply(ctx, id, Some(former)).await
 }
 

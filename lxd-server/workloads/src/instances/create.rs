@@ -183,7 +183,13 @@ pub(super) async fn build(ctx: &Context, draft: &Draft, origin: &Origin) -> Resu
         });
         complete.await
     });
-    created.await
+    created.await?;
+
+    if matches!(origin, Origin::Copy(_) | Origin::Backup(_)) {
+        let _locked = ctx.jobs.lock([instance_lock(draft.id)]).await;
+        Box::pin(super::loopback_ports::after_write(ctx, draft.id)).await;
+    }
+    Ok(())
 }
 
 impl Draft {

@@ -3,14 +3,12 @@
 use super::identities;
 use base::id::InstanceId;
 use host::instance::MachineSize;
-use lxd_member::access::Caller;
 use lxd_member::context::Context;
 use lxd_member::db::Tx;
-use lxd_member::db::tables::{instances, preceding};
+use lxd_member::db::tables::instances;
 use lxd_member::error::{Error, Result};
 use lxd_resources::model::expand::Expanded;
 use lxd_resources::model::projects;
-use lxd_resources::owned;
 use shared_api::config::device::get;
 use shared_api::config::hardware::{GENERATION, LATEST, PREFIX, Platform, VERSION};
 use shared_api::config::limits::Memory;
@@ -26,13 +24,6 @@ pub(super) enum Source {
     Instance,
     /// The change is rolled back if another instance cannot apply it.
     Profile,
-}
-
-/// Returns the hardware for a machine in a project.
-pub(super) async fn choose(ctx: &Context, who: &Caller, project: &str) -> Result<Platform> {
-    let platform = owned::shared_platform(ctx, who, project).await?;
-    let has_vendors = ctx.db.read(preceding::is_gone).await?;
-    Ok(if has_vendors { platform } else { platform.of_vendor("") })
 }
 
 /// Gives a new machine the latest hardware.

@@ -21,6 +21,7 @@ use lxd_resources::model::policy::Policy;
 use lxd_resources::model::root_disk::RootDisk;
 use lxd_resources::model::{expand, grants, placement, project_limits, projects, protect};
 use lxd_resources::networks::targets::{self, Interfaces};
+use lxd_resources::owned;
 use shared_api::config::hardware::Platform;
 use shared_api::config::restrictions::CheckedObject;
 use shared_api::config::usable::Changes;
@@ -77,7 +78,9 @@ impl Planner<'_> {
         let Draft { who, project, .. } = self.draft;
         let is_new = !matches!(self.origin, Origin::Copy(_) | Origin::Backup(_));
         let platform = match kind.needs_hypervisor() && is_new {
-            true => Some(Box::pin(hardware::choose(ctx, who, project)).await.map_err(failed)?),
+            true => {
+                Some(Box::pin(owned::shared_platform(ctx, who, project)).await.map_err(failed)?)
+            }
             false => None,
         };
 
@@ -143,7 +146,7 @@ impl Planner<'_> {
             hardware::equip(&mut own.config, platform);
         }
         if !self.is_restored() {
-            tenancy::isolate(tx, &basis.project, self.draft.kind()?, &mut own.config)?;
+            tenancy::isolate(&basis.project, self.draft.kind()?, &mut own.config);
         }
         hardware::renew_generation(&mut own.config, &self.draft.uuid.to_string());
         let (config, devices) = expand::apply(basis.profiles.iter(), &Map::new(), &own.devices);

@@ -10,7 +10,6 @@ use host::instance::{Listener, listeners};
 use lxd_member::access::{Action, Caller, Object, authorize};
 use lxd_member::context::Context;
 use lxd_member::db::Tx;
-use lxd_member::db::tables::preceding;
 use lxd_member::error::{Error, Result};
 use lxd_member::jobs::Job;
 use lxd_member::operations::Progress;
@@ -70,8 +69,6 @@ fn plan(
     named: &str,
     rebuilds: &[PlannedRebuild],
 ) -> Result<Vec<Step>> {
-    // The changes may have keys that the preceding release lacks.
-    preceding::require_gone(tx)?;
     expand::find(tx, project, named)?;
 
     let mut names = BTreeSet::new();

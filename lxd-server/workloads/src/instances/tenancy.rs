@@ -3,8 +3,6 @@
 use super::on_host;
 use base::limits::RESTRICTED_LOG_BYTES_MAX;
 use lxd_member::context::Context;
-use lxd_member::db::Tx;
-use lxd_member::db::tables::preceding;
 use lxd_member::db::tables::projects::{self, Project};
 use lxd_member::error::Result;
 use lxd_resources::model::expand::Expanded;
@@ -17,17 +15,10 @@ use shared_api::config::{Devices, Effective, Map, idmap, is_true};
 use shared_api::instances::InstanceKind;
 
 /// Gives exclusive ids to a new container. Those of machines always are.
-pub(super) fn isolate(
-    tx: &mut Tx<'_>,
-    project: &Project,
-    kind: InstanceKind,
-    config: &mut Map,
-) -> Result<()> {
-    if is_restricted(&project.config) && kind == InstanceKind::Container && preceding::is_gone(tx)?
-    {
+pub(super) fn isolate(project: &Project, kind: InstanceKind, config: &mut Map) {
+    if is_restricted(&project.config) && kind == InstanceKind::Container {
         config.insert(idmap::IS_ISOLATED.to_owned(), "true".to_owned());
     }
-    Ok(())
 }
 
 /// Returns an instance as the host runs it, with the default limit of processes, and without a way past its sizes.

@@ -102,7 +102,7 @@ pub(super) async fn before_stop(ctx: &Context, ids: &[InstanceId]) -> Stopping {
 
 /// Withdraws a new instance with aliases, so that it takes no name from running copies before its first start.
 pub(super) fn after_creation(tx: &mut Tx<'_>, id: InstanceId, devices: &Devices) -> Result<()> {
-    if devices.values().flat_map(dns_aliases::of).next().is_none() || !withdrawals::exist(tx)? {
+    if devices.values().flat_map(dns_aliases::of).next().is_none() {
         return Ok(());
     }
 
@@ -155,10 +155,7 @@ async fn record(ctx: &Context) -> Result<()> {
             changes.insert(id, wanted);
         }
     }
-    if changes.is_empty()
-        || !ctx.db.status().quorum
-        || !ctx.db.read_local(withdrawals::exist).await?
-    {
+    if changes.is_empty() || !ctx.db.status().quorum {
         return Ok(());
     }
 

@@ -8,7 +8,7 @@ use base::id::MemberId;
 use lxd_member::access::Caller;
 use lxd_member::context::Context;
 use lxd_member::db::tables::cluster_links::{self as table, StoredLink};
-use lxd_member::db::tables::{config, members, preceding, projects, replicators};
+use lxd_member::db::tables::{config, members, projects, replicators};
 use lxd_member::db::{Database, Tx, new_id};
 use lxd_member::error::{Error, Result};
 use lxd_member::events::old_name;
@@ -270,7 +270,6 @@ fn checked(request: ClusterLinksPost) -> Result<StoredLink> {
 
 fn check_new_name(tx: &mut Tx<'_>, name: &str) -> Result<()> {
     let _: LinkName = name.parse().map_err(Error::invalid)?;
-    preceding::require_gone(tx)?;
     match table::by_name(tx, name)? {
         Some(_) => Err(Error::conflict(format_args!("Cluster link \"{name}\" already exists"))),
         None => Ok(()),

@@ -19,7 +19,7 @@ use jiff::Timestamp;
 use lxd_member::access::Caller;
 use lxd_member::context::Context;
 use lxd_member::db::tables::sites::{self, Phase, Site};
-use lxd_member::db::tables::{preceding, projects as project_table, replicators};
+use lxd_member::db::tables::{projects as project_table, replicators};
 use lxd_member::error::{Error, ErrorContext, Result};
 use lxd_member::operations::{Notes, Progress};
 use lxd_resources::model::projects;
@@ -65,7 +65,6 @@ pub async fn change(
         return Err(Error::invalid("Only a forced promotion can return to an earlier time"));
     }
     let checked = ctx.db.read(|tx| {
-        preceding::require_gone(tx)?;
         // Other projects must not prevent the answer to an emergency.
         match is_forced && sites::get(tx, project)?.is_some() || mode.is_empty() {
             true => projects::find(tx, project),

@@ -18,8 +18,6 @@ use shared_api::instances::{ALL_EXCLUSIVE, ROOT_ONLY, WHOLE_GROUP};
 #[serde(rename_all = "kebab-case")]
 pub enum Selection {
     None,
-    /// Members of 0.5 ask for `block` when they copy a machine.
-    #[serde(alias = "block")]
     All,
     /// The volumes that it carries for its group. The other instances of the group take part, too.
     Group,

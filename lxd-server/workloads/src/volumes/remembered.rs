@@ -7,8 +7,8 @@ use super::attached;
 use base::id::VolumeId;
 use lxd_member::db::Tx;
 use lxd_member::db::tables::instances::{self, Instance};
+use lxd_member::db::tables::snapshots;
 use lxd_member::db::tables::volumes::Volume;
-use lxd_member::db::tables::{preceding, snapshots};
 use lxd_member::error::Result;
 use lxd_resources::model::placement::Together;
 use lxd_resources::model::volume_users::users_of;
@@ -18,11 +18,6 @@ use std::collections::BTreeSet;
 /// Returns the volumes that an instance carries for its group. The oldest instance with a snapshot that needs one does.
 pub(crate) fn carried(tx: &mut Tx<'_>, row: &Instance, group: &Together) -> Result<Vec<Volume>> {
     let mut own = needed(tx, row)?;
-    // Both members of a move must expect the same volumes, and those of 0.5 only expect the attached ones.
-    if !own.is_empty() && !preceding::is_gone(tx)? {
-        return Ok(Vec::new());
-    }
-
     for &id in group.ids.iter().take_while(|id| **id != row.id) {
         if own.is_empty() {
             break;

@@ -15,10 +15,10 @@ use shared_api::images::Image;
 use shared_api::ingress::Ingress;
 use shared_api::instances::InstanceKind;
 use shared_api::networks::Network;
+use shared_api::paths;
 use shared_api::profiles::Profile;
 use shared_api::server::{Environment, Server};
 use shared_api::storage::Pool;
-use shared_api::{extensions, paths};
 use tokio::time::timeout;
 
 use super::{Arguments, map};
@@ -209,12 +209,8 @@ impl From<Environment> for Software {
     }
 }
 
-/// Returns the ingresses, which an older server lacks.
+/// Returns all ingresses.
 pub(super) async fn ingresses(client: &Client) -> anyhow::Result<Vec<Ingress>> {
-    if !client.supports(extensions::INGRESS).await? {
-        return Ok(Vec::new());
-    }
-
     client.get(&in_full(paths::INGRESSES)).await
 }
 

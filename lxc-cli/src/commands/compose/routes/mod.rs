@@ -30,7 +30,7 @@ struct Present {
     routes: Routes,
 }
 
-/// Returns the ingresses that the stack can use. A former server has none.
+/// Returns the ingresses that the stack can use.
 pub(super) async fn ingresses(stack: &Stack) -> anyhow::Result<Vec<Ingress>> {
     let project = stack.project.as_ref().map(|project| ("project", project.name.as_str()));
     let query = Vec::from_iter(project.into_iter().chain([("recursion", "1")]));

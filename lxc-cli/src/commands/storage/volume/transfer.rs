@@ -66,14 +66,14 @@ async fn export_and_import(
 ) -> anyhow::Result<()> {
     ensure!(
         source.snapshot.is_none(),
-        "Snapshots cannot be copied from or to LXD or release 0.5; copy the snapshot to a volume first"
+        "Snapshots cannot be copied from or to LXD; copy the snapshot to a volume first"
     );
     // Otherwise, the server would report errors after it has received everything.
     let _: IgnoredAny = new.client.get(&paths::storage_pool(&new.pool)).await?;
     match find(&new.client, &new.path()).await? {
         None => {}
         Some(_) if request.source.refresh => {
-            bail!("Copies cannot be refreshed from or to LXD or release 0.5")
+            bail!("Copies cannot be refreshed from or to LXD")
         }
         Some(_) => bail!("Volume by that name already exists"),
     }

@@ -1,13 +1,9 @@
 //! The addresses of the members' hosts (`nodes_addresses`).
 
-use super::has_table;
 use crate::db::Tx;
 use crate::error::{ErrorContext, Result};
 use base::id::MemberId;
 use std::net::IpAddr;
-
-/// The table. Its schema step also sets the keys that keep existing bridges open.
-pub const TABLE: &str = "nodes_addresses";
 
 /// Returns the addresses with the node ids of their members.
 pub fn all(tx: &mut Tx<'_>) -> Result<Vec<(MemberId, IpAddr)>> {
@@ -17,12 +13,8 @@ pub fn all(tx: &mut Tx<'_>) -> Result<Vec<(MemberId, IpAddr)>> {
     Ok(rows.into_iter().filter_map(|(node, text)| Some((node, text.parse().ok()?))).collect())
 }
 
-/// Replaces the addresses of a member, if that exists. Does nothing during the upgrade that adds the table.
+/// Replaces the addresses of a member, if that exists.
 pub fn set(tx: &mut Tx<'_>, node: MemberId, addresses: &[IpAddr]) -> Result<()> {
-    if !has_table(tx, TABLE)? {
-        return Ok(());
-    }
-
     let delete = sqlx::query("DELETE FROM nodes_addresses WHERE node_id = ?");
     tx.execute(delete.bind(node)).context("delete the host's addresses")?;
 
@@ -37,11 +29,13 @@ pub fn set(tx: &mut Tx<'_>, node: MemberId, addresses: &[IpAddr]) -> Result<()> 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::db::tables::has_table;
     use crate::db::testing::with_schema;
     use crate::release::SCHEMA;
 
     /// The number of steps of release 0.5.
     const BEFORE: usize = 32;
+    const TABLE: &str = "nodes_addresses";
 
     #[tokio::test]
     async fn the_step_keeps_bridges_open_except_those_of_stacks_and_restricted_projects() {

@@ -1,6 +1,6 @@
 //! The projects that keep the target addresses of forwards and load balancers (`networks_targets`).
 
-use super::{has_table, json_list};
+use super::json_list;
 use crate::db::Tx;
 use crate::error::{ErrorContext, Result};
 use std::collections::BTreeSet;
@@ -14,12 +14,8 @@ pub fn project(tx: &mut Tx<'_>, network: i64, address: IpAddr) -> Result<Option<
     tx.fetch_optional(select).context("read the project of an address")
 }
 
-/// Gives an address to a project. During an upgrade, no project keeps it.
+/// Gives an address to a project.
 pub fn set(tx: &mut Tx<'_>, network: i64, address: IpAddr, project: &str) -> Result<()> {
-    if !has_table(tx, "networks_targets")? {
-        return Ok(());
-    }
-
     let insert =
         "INSERT OR REPLACE INTO networks_targets SELECT ?, ?, id FROM projects WHERE name = ?";
     let insert = sqlx::query(insert).bind(network).bind(address.to_string()).bind(project);

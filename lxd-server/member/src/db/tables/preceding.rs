@@ -1,73 +1,28 @@
-//! The preceding release, 0.5, which is the only one that serves beside this one.
+//! The preceding release, 0.6, which is the only one that serves beside this one.
 //!
-//! All code that only exists for its members depends on [`is_gone`] or [`runs_on`]. The next release deletes that code,
-//! and replaces the constants below.
+//! Its members are recognised by their fewer API extensions, so a feature that they would get wrong must add one. All code
+//! that waits for their upgrade depends on [`is_gone`]. The next release deletes that code, and replaces the constants below.
 
 use super::members;
 use crate::db::{Tx, upgrade_unfinished};
 use crate::error::{ErrorContext, Result};
-use base::id::MemberId;
+use crate::release;
 use shared_api::config::Map;
-use shared_api::extensions;
 
 /// Its name in messages.
-pub const VERSION: &str = "0.5";
+pub const VERSION: &str = "0.6";
 
 /// The number of its schema steps.
-pub const SCHEMA: u64 = 32;
-
-/// The API extensions that its members would get wrong. They have another protocol for copies, their exports would lack
-/// volumes without a warning, their dry runs would restore, their commands would run as root, and they only rebuild
-/// stopped instances.
-pub const IGNORED_EXTENSIONS: &[&str] = &[
-    extensions::APPLICATION_COMMANDS,
-    extensions::COPY_BETWEEN_CLUSTERS,
-    extensions::EXPORT_VOLUMES,
-    extensions::INGRESS,
-    extensions::REPLICATORS,
-    extensions::RESTORE_DRY_RUN,
-];
-
-/// The number of its API extensions.
-const EXTENSIONS: usize = 349;
+pub const SCHEMA: u64 = 35;
 
 /// The beginnings of the keys and the options of devices that it does not know.
-const UNKNOWN_KEYS: &[&str] = &[
-    "backups.before.",
-    "backups.expected",
-    "boot.schedule",
-    "dns.shared",
-    "limits.routes",
-    "oci.dns.interface",
-    "oci.groups",
-    "oci.hosts",
-    "oci.idle",
-    "oci.init",
-    "oci.log_size",
-    "oci.network",
-    "oci.post_start",
-    "oci.pre_stop",
-    "oci.stdin_open",
-    "oci.tty",
-    "publish",
-    "replica.",
-    "restricted.ingress.",
-    "security.blocked_instances",
-    "security.internal",
-    "volatile.hardware.cpu.",
-    "volatile.hardware.nics",
-    "volatile.isolated_ids",
-];
+const UNKNOWN_KEYS: &[&str] = &[];
 
-/// Returns whether all members have been upgraded.
+/// Returns whether all members have the API extensions of this release. Until it adds one, the preceding release has them.
 pub fn is_gone(tx: &mut Tx<'_>) -> Result<bool> {
     let recorded = members::extensions(tx)?;
-    Ok(recorded.len() <= 1 || recorded.values().all(|count| *count > EXTENSIONS))
-}
-
-/// Returns whether a member has yet to be upgraded.
-pub fn runs_on(tx: &mut Tx<'_>, member: MemberId) -> Result<bool> {
-    Ok(members::extensions(tx)?.get(&member).is_some_and(|count| *count <= EXTENSIONS))
+    let own = release::extensions().count();
+    Ok(recorded.len() <= 1 || recorded.values().all(|count| *count >= own))
 }
 
 /// Returns an error until all members have been upgraded.
@@ -84,9 +39,46 @@ pub fn assume_reached(tx: &mut Tx<'_>) -> Result<()> {
 /// Returns an error if a configuration or a device has keys that not all members know yet. The others would ignore them,
 /// or reject every later change.
 pub(super) fn check_keys(tx: &mut Tx<'_>, config: &Map) -> Result<()> {
-    let is_unknown = |key: &str| UNKNOWN_KEYS.iter().any(|start| key.starts_with(start));
+    check_against(tx, config, UNKNOWN_KEYS)
+}
+
+fn check_against(tx: &mut Tx<'_>, config: &Map, unknown: &[&str]) -> Result<()> {
+    let is_unknown = |key: &str| unknown.iter().any(|start| key.starts_with(start));
     match config.iter().any(|(key, value)| is_unknown(key) && !value.is_empty()) {
         true => require_gone(tx),
         false => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::db::{Database, testing};
+
+    async fn set(db: &Database, key: &str, value: &str) -> Result<()> {
+        let config = Map::from([(key.to_owned(), value.to_owned())]);
+        db.read_local(|tx| check_against(tx, &config, &["new."])).await
+    }
+
+    #[tokio::test]
+    async fn new_keys_wait_for_the_last_member_with_fewer_extensions() {
+        let db = testing::database().await;
+        // The row of a standalone server may have an outdated number.
+        db.execute("UPDATE nodes SET api_extensions = 0").await.unwrap();
+        set(&db, "new.key", "1").await.unwrap();
+
+        let own = release::extensions().count();
+        let members = format!(
+            "UPDATE nodes SET api_extensions = {own};
+            INSERT INTO nodes (id, name, description, address, schema, api_extensions, heartbeat, state, online, arch,
+                failure_domain_id) VALUES (2, 'node2', '', 'b', {SCHEMA}, {own} - 1, '', 0, 1, 2, 0)"
+        );
+        db.execute(&members).await.unwrap();
+        assert!(set(&db, "new.key", "1").await.unwrap_err().message.contains("finish the upgrade"));
+        set(&db, "new.key", "").await.unwrap();
+        set(&db, "old.key", "1").await.unwrap();
+
+        db.execute(&format!("UPDATE nodes SET api_extensions = {own}")).await.unwrap();
+        set(&db, "new.key", "1").await.unwrap();
     }
 }

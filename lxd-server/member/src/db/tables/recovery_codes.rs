@@ -1,13 +1,7 @@
 //! The unused recovery codes of identities with one-time codes (`recovery_codes`). Only their hashes are stored.
 
-use super::has_table;
 use crate::db::Tx;
 use crate::error::{ErrorContext, Result};
-
-/// Returns whether codes can be stored, which needs the upgrade of all members.
-pub fn are_supported(tx: &mut Tx<'_>) -> Result<bool> {
-    has_table(tx, "recovery_codes")
-}
 
 /// Returns the number of an identity's codes.
 pub fn count(tx: &mut Tx<'_>, identity: i64) -> Result<i64> {

@@ -1,6 +1,6 @@
 //! The report of the latest self-test that a member has run (`selftest_report`).
 
-use super::{has_table, json};
+use super::json;
 use crate::db::Tx;
 use crate::error::{ErrorContext, Result};
 use serde_json::Value;
@@ -11,12 +11,8 @@ pub fn report(tx: &mut Tx<'_>) -> Result<Option<Value>> {
     row.context("read the report of the self-test")?.map(|row| json(&row, 0)).transpose()
 }
 
-/// Replaces the report. It is not stored until an upgrade has added its table.
+/// Replaces the report.
 pub fn store(tx: &mut Tx<'_>, report: &Value) -> Result<()> {
-    if !has_table(tx, "selftest_report")? {
-        return Ok(());
-    }
-
     let insert = "INSERT INTO selftest_report (id, report) VALUES (1, ?1) ON CONFLICT DO UPDATE SET report = ?1";
     let stored = tx.execute(sqlx::query(insert).bind(report.to_string()));
     stored.context("store the report of the self-test").map(drop)

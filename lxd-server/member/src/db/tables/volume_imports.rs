@@ -3,7 +3,6 @@
 //! The imported instances of their former place may attach them by name. A row ends when an instance gives its volume up,
 //! because the data is then that of this instance.
 
-use super::has_table;
 use crate::db::Tx;
 use crate::error::{ErrorContext, Result};
 use base::id::VolumeId;
@@ -23,12 +22,8 @@ pub fn get(tx: &mut Tx<'_>, id: VolumeId) -> Result<Option<Import>> {
     Ok(found.context("read the import of a volume")?.map(|original| Import { original }))
 }
 
-/// Records the arrival of a volume. Does nothing during the upgrade that adds the table.
+/// Records the arrival of a volume.
 pub fn insert(tx: &mut Tx<'_>, id: VolumeId, import: Import) -> Result<()> {
-    if !has_table(tx, "storage_volumes_imports")? {
-        return Ok(());
-    }
-
     let insert = "INSERT OR REPLACE INTO storage_volumes_imports VALUES (?, ifnull(?, 0))";
     let insert = sqlx::query(insert).bind(id).bind(import.original);
     tx.execute(insert).context("record the import of a volume").map(drop)

@@ -43,11 +43,6 @@ pub fn on_member(tx: &mut Tx<'_>, node: MemberId) -> Result<BTreeMap<InstanceId,
     select(tx, Some(node))
 }
 
-/// Returns whether the schema has the table, which it lacks during the upgrade from the preceding release.
-pub fn exist(tx: &mut Tx<'_>) -> Result<bool> {
-    super::has_table(tx, "withdrawals")
-}
-
 /// Returns the instances of a member that are backends of routes.
 pub fn backends_on(tx: &mut Tx<'_>, node: MemberId) -> Result<Vec<InstanceId>> {
     // The fixed order of the joins saves all work if there is no route.

@@ -36,7 +36,7 @@ impl Task<Context> for OwnAddresses {
 
     async fn run(&mut self, ctx: &Context) -> Result<()> {
         match self.0.follow(publish(ctx).boxed()).await {
-            // The quorum is missing, or an upgrade is unfinished.
+            // The quorum is missing.
             Err(error) if error.kind == Kind::Unavailable => Ok(()),
             published => published.inspect_err(|error| {
                 tracing::warn!("The addresses of this host were not recorded: {}", error.chain());

@@ -13,7 +13,7 @@ use ipnet::IpNet;
 use lxd_member::context::Context;
 use lxd_member::db::Tx;
 use lxd_member::db::tables::objects::{NETWORKS, Object};
-use lxd_member::db::tables::{has_table, host_addresses, network_acls, projects};
+use lxd_member::db::tables::{network_acls, projects};
 use lxd_member::error::Result;
 use shared_api::config::lan::{extends_lan, is_closed};
 use shared_api::config::network::subnet;
@@ -83,8 +83,6 @@ pub(super) fn subnet_of(config: &Map, family: &str) -> Option<IpNet> {
 fn bridges(tx: &mut Tx<'_>, node: MemberId) -> Result<Vec<Bridge>> {
     let mut networks = NETWORKS.list(tx)?;
     networks.retain(|network| exists_on(network, node) && is_enclosed(network, node));
-    // Until the upgrade has ended, existing networks lack the keys that keep them open.
-    let may_close = has_table(tx, host_addresses::TABLE)?;
 
     let mut all = Vec::new();
     for network in networks {
@@ -94,7 +92,7 @@ fn bridges(tx: &mut Tx<'_>, node: MemberId) -> Result<Vec<Bridge>> {
             acls.extend(network_acls::by_name(tx, name)?);
         }
 
-        let closed = FAMILIES.into_iter().filter(|family| may_close && is_closed(&config, family));
+        let closed = FAMILIES.into_iter().filter(|family| is_closed(&config, family));
         all.push(Bridge {
             name: network.name,
             subnets: FAMILIES.into_iter().filter_map(|family| subnet_of(&config, family)).collect(),

@@ -8,7 +8,6 @@ use crate::model::member;
 use crate::networks::probe;
 use lxd_member::context::Context;
 use lxd_member::db::tables::objects::NETWORKS;
-use lxd_member::db::tables::preceding;
 use lxd_member::error::Result;
 use shared_api::config::Map;
 use shared_api::config::encryption::{self, BY_DEFAULT, ENCRYPTION, INNER_PORT};
@@ -88,9 +87,6 @@ fn keep(is_stored: bool, update: &mut Map) {
 
 /// Returns the reason why the members cannot run an encrypted network with this port.
 async fn obstacle(ctx: &Context, network: &HostObject, port: u16) -> Result<Option<String>> {
-    if !ctx.db.read_local(preceding::is_gone).await? {
-        return Ok(Some("the upgrade of the members is unfinished".to_owned()));
-    }
     // All members have accepted an existing link, so one that is offline now is no reason for cleartext.
     if !Link::stored(ctx, port).await?.networks.is_empty() {
         return Ok(None);

@@ -81,20 +81,20 @@ pub(crate) fn decode<'a>(data: impl AsyncRead + Send + 'a) -> BoxStream<'a, Fram
 }
 
 /// Joins some bytes after their total length.
-pub(super) fn with_length(parts: &[&[u8]]) -> Bytes {
+fn with_length(parts: &[&[u8]]) -> Bytes {
     let length: usize = parts.iter().map(|part| part.len()).sum();
     let length = u32::try_from(length).expect("frames are small").to_be_bytes();
     [&[&length[..]], parts].concat().concat().into()
 }
 
 /// Reverses [`with_length`], until the data ends or fails.
-pub(super) fn split<'a>(data: impl AsyncRead + Send + 'a) -> BoxStream<'a, Bytes> {
+fn split<'a>(data: impl AsyncRead + Send + 'a) -> BoxStream<'a, Bytes> {
     let frames = FramedRead::new(data, LengthDelimitedCodec::new());
     frames.scan((), |(), frame| future::ready(frame.ok().map(Bytes::from))).boxed()
 }
 
 /// Joins chunks to a stream of bytes.
-pub(super) fn reader(chunks: impl Stream<Item = Bytes> + Send + 'static) -> Data {
+fn reader(chunks: impl Stream<Item = Bytes> + Send + 'static) -> Data {
     Box::new(StreamReader::new(chunks.map(io::Result::Ok).fuse().boxed()))
 }
 

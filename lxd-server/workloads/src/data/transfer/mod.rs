@@ -2,14 +2,12 @@
 //! one. The volume of an instance has the id of the instance.
 
 pub(crate) mod frames;
-mod preceding;
 pub(crate) mod precopy;
 mod progress;
 mod receiver;
 mod sender;
 
 pub(crate) use frames::Sink;
-pub use preceding::CHANGE_FORMATS;
 pub(crate) use progress::reporter;
 pub(super) use receiver::Fetch;
 pub(crate) use receiver::{Delivery, fetch_iso, fetch_together};
@@ -40,7 +38,17 @@ pub struct DataRequest {
     /// Whether the receiver describes its files in a stream with the same id.
     has_base: bool,
     #[serde(flatten)]
-    release: preceding::Release,
+    preceding: PrecedingFields,
+}
+
+/// The fields without which an owner of release 0.6 rejects a request, or answers in another protocol. This release
+/// ignores them, so the next one need not send them.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+struct PrecedingFields {
+    #[serde(default)]
+    has_frames: bool,
+    #[serde(default)]
+    fetches_backups: bool,
 }
 
 /// The reason for which data is sent.

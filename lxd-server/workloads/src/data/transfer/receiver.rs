@@ -1,8 +1,7 @@
 //! The side of a transfer that requests the data and stores it.
 
 use super::frames::{self, Frames};
-use super::preceding::{self, Release};
-use super::{DataRequest, Purpose, reporter, sender};
+use super::{DataRequest, PrecedingFields, Purpose, reporter, sender};
 use crate::data::reading::LocalVolume;
 use base::id::{TemporaryId, VolumeId};
 use base::limits;
@@ -56,8 +55,6 @@ pub(crate) struct Delivery<'a> {
 struct Incoming<'a> {
     delivery: Delivery<'a>,
     staging: Staging<'a>,
-    /// The release of the owner, which applies to all streams.
-    release: Release,
     /// The streams that have arrived.
     rounds: u32,
 }
@@ -74,8 +71,7 @@ pub(crate) async fn fetch_together(ctx: &Context, deliveries: Vec<Delivery<'_>>)
             source.copy(ctx, pool, claim, data.purpose, parts).await?;
         } else {
             let staging = Staging::new(pool, claim, &data.names).map_err(host_error)?;
-            let release = Release::of(ctx, data.owner).await?;
-            all.push(Incoming { delivery, staging, release, rounds: 0 });
+            all.push(Incoming { delivery, staging, rounds: 0 });
         }
     }
 
@@ -172,14 +168,11 @@ impl Incoming<'_> {
     async fn receive(&mut self, ctx: &Context) -> Result<()> {
         let (format, present) = self.choose_format().await?;
         let data = &mut self.delivery.data;
-        let (request, from) = data.request(ctx, self.release, format, present).await?;
+        let from = data.request(ctx, format, present).await?;
 
         let mut bytes = 0;
         let from = InspectReader::new(from, |chunk| bytes += chunk.len());
-        let mut frames = Frames::new(match self.release.is_present() {
-            true => frames::decode(from),
-            false => preceding::decode(&request, from),
-        });
+        let mut frames = Frames::new(frames::decode(from));
 
         let staged = frames.stage(slice::from_mut(&mut self.staging), data.parts.len()).await;
         staged.map_err(|error| match frames.failure() {
@@ -218,13 +211,7 @@ impl Incoming<'_> {
 
 impl Fetch<'_> {
     /// Requests the data as a new stream.
-    async fn request(
-        &self,
-        ctx: &Context,
-        release: Release,
-        format: Format,
-        present: Description,
-    ) -> Result<(DataRequest, Data)> {
+    async fn request(&self, ctx: &Context, format: Format, present: Description) -> Result<Data> {
         let source = ctx.db.read_local(|tx| POOLS.by_name(tx, self.pool)).await?;
         let source = source.ok_or_else(no_pool)?;
         let is_compressed =
@@ -235,16 +222,16 @@ impl Fetch<'_> {
             id,
             receiver: ctx.node.id(),
             parts: self.parts.clone(),
-            format: release.limit(format),
+            format,
             purpose: self.purpose,
             is_compressed,
             project: self.project.to_owned(),
             has_base: !present.is_empty(),
-            release,
+            preceding: PrecedingFields { has_frames: true, fetches_backups: true },
         };
 
         let mut data: Data = match self.owner {
-            None => sender::open(ctx, self.volume, request.clone(), present, None).await?,
+            None => sender::open(ctx, self.volume, request, present, None).await?,
             Some(owner) => {
                 if request.has_base {
                     streams::offer(ctx, owner.clone(), id, Cursor::new(present.encode()));
@@ -267,7 +254,7 @@ impl Fetch<'_> {
         if let Some(progress) = self.progress {
             data = Box::new(InspectReader::new(data, reporter(progress.clone())));
         }
-        Ok((request, data))
+        Ok(data)
     }
 
     /// Returns the error for a stream that its sender has ended for this reason.

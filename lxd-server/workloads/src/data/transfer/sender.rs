@@ -1,7 +1,7 @@
 //! The side of a transfer that owns the volume.
 
 use super::frames::{self, Frame, Sink};
-use super::{DataRequest, Purpose, no_live_migration, preceding, precopy};
+use super::{DataRequest, Purpose, no_live_migration, precopy};
 use crate::data::reading::LocalVolume;
 use crate::data::round::{Round, Track};
 use crate::data::{moves, shared, tracking};
@@ -69,10 +69,7 @@ pub(super) async fn open(
     locked: Option<Locked>,
 ) -> Result<Data> {
     let (to, sent) = frames::channel();
-    let data = match request.release.is_present() {
-        true => frames::encode(sent),
-        false => preceding::encode(ctx, id, &request, sent).await?,
-    };
+    let data = frames::encode(sent);
     let data = if request.is_compressed { bandwidth::compress(data) } else { data };
 
     if let Purpose::Precopy { id: move_id, .. } = request.purpose {

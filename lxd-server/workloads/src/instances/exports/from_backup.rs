@@ -352,7 +352,10 @@ impl Finish for ReplaceInstance {
                 give_up(ctx, id, error.prefix("Only the files were restored")).await
             }
             Err(error) => Err(error),
-            Ok(()) => resize(ctx, id).await,
+            Ok(()) => {
+                Box::pin(crate::instances::loopback_ports::after_write(ctx, id)).await;
+                resize(ctx, id).await
+            }
         }
     }
 }

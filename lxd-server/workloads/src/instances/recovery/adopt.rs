@@ -3,7 +3,7 @@
 use super::survey::{Survey, Unknown};
 use super::{RecoveryReport, instance};
 use crate::data::dates::stored;
-use crate::instances::{apply, watch};
+use crate::instances::{apply, loopback_ports, watch};
 use base::clock;
 use base::id::{InstanceId, MemberId, SnapshotId, VolumeId};
 use host::storage::found;
@@ -82,6 +82,7 @@ pub(super) async fn adopt(
         ctx.events.record(Entry::new("instance-recovered", &source, who));
         ctx.events.lifecycle_only(&unknown.project, "instance-created", source, who, None);
         let _locked = ctx.jobs.lock([instance_lock(id)]).await;
+        Box::pin(loopback_ports::after_write(ctx, id)).await;
         // The networks of a running container may have been created again.
         if unknown.running.is_some()
             && let Err(error) = apply::apply(ctx, id, None).await

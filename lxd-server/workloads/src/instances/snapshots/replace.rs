@@ -5,7 +5,7 @@ use super::volumes::{changed_volumes, restored};
 use crate::data::failed_over;
 use crate::data::replacement::failed_exchange;
 use crate::instances::exports::from_backup::{give_up, require_complete, resize};
-use crate::instances::{addresses, available_pool, change, identities};
+use crate::instances::{addresses, available_pool, change, identities, loopback_ports};
 use crate::volumes::parts::Part;
 use base::failpoint::reached;
 use base::id::{InstanceId, SnapshotId, VolumeId};
@@ -172,7 +172,10 @@ impl RestoreSnapshot {
             }
             store_restored(tx, self.device, row)
         });
-        stored.await.map(|()| Outcome::Complete)
+        stored.await?;
+
+        Box::pin(loopback_ports::after_write(ctx, self.instance)).await;
+        Ok(Outcome::Complete)
     }
 
     /// Keeps the instance from starting with disks from different moments. An unfinished job would also do so, but would
