@@ -4,6 +4,7 @@ use base::id::InstanceId;
 use futures::StreamExt;
 use host::instance::{Exec, Exit};
 use lxd_member::context::Context;
+use lxd_resources::model::host_parts::OnHost;
 use std::fs::File;
 use std::io;
 use std::os::fd::OwnedFd;
@@ -27,7 +28,8 @@ pub(super) async fn run(
 ) -> io::Result<Exit> {
     let (reader, writer) = io::pipe()?;
     let writer = File::from(OwnedFd::from(writer));
-    let mut running = ctx.runtime.access(id)?.run(program, Some([writer.try_clone()?, writer]))?;
+    let mut running =
+        ctx.runtime().access(id)?.run(program, Some([writer.try_clone()?, writer]))?;
 
     let mut parts = ReaderStream::new(pipe::Receiver::from_owned_fd(reader.into())?);
     let mut read = pin!(async {

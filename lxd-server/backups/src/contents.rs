@@ -18,6 +18,7 @@ use lxd_member::jobs::{Locked, Object};
 use lxd_member::volume_names::instance_volume;
 use lxd_resources::model::errors::host_error;
 use lxd_resources::model::expand::Expanded;
+use lxd_resources::model::host_parts::OnHost;
 use lxd_resources::model::locks::{data_lock, volume_lock};
 use lxd_resources::model::member::cluster_id;
 use lxd_resources::model::placement::Together;
@@ -263,7 +264,7 @@ impl BackupContents {
     async fn add_instance(&mut self, ctx: &Context, found: &Expanded) -> Result<()> {
         let pool = mounted_pool(ctx, &found.row.pool).await?.ok_or_else(no_pool)?;
         self.manifest.instance = Some(index(ctx, found, &pool.driver, true).await?);
-        self.manifest.was_running = ctx.runtime.is_running(found.row.id);
+        self.manifest.was_running = ctx.runtime().is_running(found.row.id);
 
         self.mounts = mounts::of(&found.devices);
 

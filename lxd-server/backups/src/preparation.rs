@@ -11,6 +11,7 @@ use lxd_member::context::Context;
 use lxd_member::error::{Error, Result};
 use lxd_member::operations::{Notes, Progress};
 use lxd_resources::model::expand;
+use lxd_resources::model::host_parts::OnHost;
 use lxd_workloads::data::pause;
 use lxd_workloads::instances::exec_program;
 use shared_api::config::protect::Backups;
@@ -45,7 +46,7 @@ pub(super) async fn run(
             continue;
         }
 
-        if ctx.runtime.is_running(row.id) {
+        if ctx.runtime().is_running(row.id) {
             report(progress, "Running the command before the backup");
             running.push(row);
             commands.push(execute(ctx, row.id, backups).boxed());

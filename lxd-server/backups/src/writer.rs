@@ -19,6 +19,7 @@ use lxd_control::cluster;
 use lxd_member::context::Context;
 use lxd_member::error::{ErrorContext, Result};
 use lxd_member::operations::{Metadata, Progress};
+use lxd_resources::model::host_parts::OnHost;
 use lxd_resources::model::member;
 use lxd_workloads::data::{exports, pause};
 use serde_json::json;
@@ -137,7 +138,7 @@ impl Writer<'_> {
             SecondPass::Late(passes) => passes,
         };
 
-        let is_running = || users.iter().any(|id| ctx.runtime.is_running(*id));
+        let is_running = || users.iter().any(|id| ctx.runtime().is_running(*id));
         // Stopped instances stay locked, so that their backup has no flaw.
         let was_running = is_running();
         let _locked = (!was_running).then_some(locked);

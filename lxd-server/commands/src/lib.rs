@@ -4,6 +4,7 @@ mod activate;
 pub mod args;
 mod cluster;
 pub mod complete;
+pub mod data_directory;
 mod import;
 pub mod init;
 mod objects;

@@ -7,6 +7,7 @@ use lxd_member::context::Context;
 use lxd_member::db::tables::objects;
 use lxd_member::error::{ErrorContext, Result};
 use lxd_member::release;
+use lxd_resources::model::host_parts::OnHost;
 use lxd_resources::model::member;
 use shared_api::architecture::Architecture;
 use shared_api::instances::InstanceKind;
@@ -42,7 +43,7 @@ pub async fn environment(ctx: &Context, project: &str) -> Result<Environment> {
     let certificate = ctx.tls.public();
     let uname = rustix::system::uname();
     let (os_name, os_version) = OPERATING_SYSTEM.clone();
-    let (drivers, library) = tokio::join!(storage::supported(), ctx.runtime.library());
+    let (drivers, library) = tokio::join!(storage::supported(), ctx.runtime().library());
     let (storage, storage_version) = in_use(ctx, drivers).await?;
     let driver = |driver: &storage::Driver| StorageDriver {
         name: driver.name.to_owned(),
@@ -79,7 +80,7 @@ pub async fn environment(ctx: &Context, project: &str) -> Result<Environment> {
         storage_supported_drivers: drivers.iter().map(driver).collect(),
     };
 
-    if let Ok(version) = ctx.runtime.hypervisor().await {
+    if let Ok(version) = ctx.runtime().hypervisor().await {
         environment.driver += " | qemu";
         environment.driver_version += &format!(" | {version}");
         environment.instance_types.push(InstanceKind::VirtualMachine.to_string());

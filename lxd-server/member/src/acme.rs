@@ -4,7 +4,7 @@ use crate::error::{Error, ErrorContext, Result};
 use crate::tls::Chain;
 use base::clock;
 use futures::future::BoxFuture;
-use host::https::{parse_proxies, parse_roots, root_cause};
+use host_system::https::{parse_proxies, parse_roots, root_cause};
 use http_body_util::Limited;
 use hyper::header::RETRY_AFTER;
 use instant_acme::{

@@ -9,9 +9,6 @@ use crate::operations::Operations;
 use crate::peers::Node;
 use crate::tasks::Tasks;
 use crate::tls;
-use host::dns;
-use host::instance::Runtime;
-use host::network::Networks;
 use std::any::Any;
 use std::borrow::Borrow;
 use std::ops::Deref;
@@ -54,12 +51,9 @@ pub struct Parts {
     pub listeners: Listeners,
     /// The socket of `core.metrics_address`.
     pub metrics_listeners: Listeners,
-    /// The networks of this host and their processes.
-    pub networks: Networks,
-    /// The DNS server for zones.
-    pub dns: dns::Server,
-    /// The containers of this host.
-    pub runtime: Arc<dyn Runtime>,
+    /// The containers, networks and servers of this host. A higher crate defines their type, so that this one is not
+    /// compiled again with their drivers.
+    pub host_parts: Box<dyn Any + Send + Sync>,
     /// Statistics of API requests.
     pub requests: Requests,
     /// Time at which the daemon started.

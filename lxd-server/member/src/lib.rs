@@ -3,7 +3,6 @@
 pub mod access;
 pub mod acme;
 pub mod context;
-pub mod data_directory;
 pub mod db;
 pub mod error;
 pub mod events;

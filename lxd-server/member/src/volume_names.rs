@@ -3,7 +3,7 @@
 use crate::db::tables::volumes::{self, Kind};
 use crate::error::Result;
 use base::id::MemberId;
-use host::storage::volumes::Volume;
+use host_system::volume::Volume;
 use shared_api::projects;
 
 /// Returns the volume of an instance.

@@ -5,6 +5,7 @@ use super::*;
 use base::id::{MemberId, MoveId};
 use lxd_member::db::tables::{failovers, instances, moves, snapshots};
 use lxd_member::jobs::{self, Finish};
+use lxd_resources::model::host_parts::OnHost;
 use lxd_resources::model::locks::volume_lock;
 use lxd_server::daemon::StopReason;
 use lxd_workloads::data::snapshots::{DeleteSnapshot, RenameSnapshot};
@@ -136,7 +137,7 @@ fn a_restart_stops_nothing_and_a_shutdown_loses_nothing() -> Outcome {
     let [mut one, two, _three] = cluster()?;
     one.on("node1").launch("web", replicated(1, "automatic"))?;
     wait_until_guarded(&one, "web");
-    let runtime = one.ctx().runtime.clone();
+    let runtime = one.ctx().runtime().clone();
     one.stop(StopReason::Restart);
     assert!(runtime.marks().is_empty());
     assert_eq!(status(&two, "web")["guarded"], false);

@@ -3,6 +3,7 @@
 use base::limits::FAILED_LOGINS_PER_ADDRESS;
 use host::instance::Control;
 use lxd_member::tls::KeyPair;
+use lxd_resources::model::host_parts::OnHost;
 use shared_api::events::History;
 use shared_api::paths::{CURRENT_SESSION, LOGIN_LINKS, SESSIONS, identity_token};
 
@@ -52,7 +53,7 @@ fn changes_of_instances_and_volumes_have_true_verbs_and_authors() -> Outcome {
     one.act("web", "start")?;
 
     let id = one.containers.instance("web").unwrap().id;
-    one.block_on(one.ctx().runtime.control(id, Control::Kill)).unwrap();
+    one.block_on(one.ctx().runtime().control(id, Control::Kill)).unwrap();
     let expected = [
         "root instance-created /1.0/instances/web []",
         "unix/1000 instance-updated /1.0/instances/web [keys environment.PASSWORD]",

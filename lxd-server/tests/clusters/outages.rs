@@ -4,6 +4,7 @@ use super::protection_status::warned;
 use super::replicas::{WEB, status};
 use super::*;
 use host::instance::{Control, Ending};
+use lxd_resources::model::host_parts::OnHost;
 use shared_api::health::Code;
 
 #[test]
@@ -15,7 +16,7 @@ fn only_a_crash_is_reported_until_a_client_reacts() -> Outcome {
     one.put("/1.0/instances/forced/state", json!({"action": "stop", "force": true}))?;
     one.containers.exit("halted", Ending::Stop);
     let id = one.containers.instance("web").unwrap().id;
-    one.block_on(one.ctx().runtime.control(id, Control::Kill)).unwrap();
+    one.block_on(one.ctx().runtime().control(id, Control::Kill)).unwrap();
     let reason = "Its first process was killed by signal 9";
     wait_until_eq(|| status(&one, "web")["outage"].take(), reason);
 
@@ -67,7 +68,7 @@ fn a_restart_that_would_fail_leaves_the_instance_running() -> Outcome {
 /// Ends the container of `web` as a crash does.
 fn crash(member: &Member) {
     let id = member.containers.instance("web").unwrap().id;
-    member.block_on(member.ctx().runtime.control(id, Control::Kill)).unwrap();
+    member.block_on(member.ctx().runtime().control(id, Control::Kill)).unwrap();
 }
 
 #[test]

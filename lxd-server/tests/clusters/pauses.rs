@@ -2,6 +2,7 @@
 
 use base::id::InstanceId;
 use lxd_member::error::{Error, Result};
+use lxd_resources::model::host_parts::OnHost;
 use lxd_resources::model::locks::instance_lock;
 use lxd_workloads::data::pause;
 use tokio::sync::oneshot;
@@ -133,7 +134,7 @@ fn id(member: &Member) -> InstanceId {
 }
 
 fn is_frozen(member: &Member) -> bool {
-    member.ctx().runtime.is_frozen(id(member))
+    member.ctx().runtime().is_frozen(id(member))
 }
 
 #[test]

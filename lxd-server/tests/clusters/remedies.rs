@@ -11,6 +11,7 @@ use super::*;
 use host::instance::Control;
 use lxd_member::error::Result;
 use lxd_member::tasks::{Stage, Task};
+use lxd_resources::model::host_parts::OnHost;
 use shared_api::health::{Code, Finding, Remedy};
 use shared_api::paths::{CLUSTER_DOCTOR, IMAGES, INSTANCES, PROTECTION_SUSPEND};
 use shared_api::warnings::{Status, Warning};
@@ -53,7 +54,7 @@ fn requests_start_and_restart_instances_of_other_projects() -> Outcome {
     let shop = one.create_project("shop", json!({}))?;
     shop.launch("web", json!({}))?;
     let id = one.containers.instance("web").unwrap().id;
-    one.block_on(one.ctx().runtime.control(id, Control::Kill)).unwrap();
+    one.block_on(one.ctx().runtime().control(id, Control::Kill)).unwrap();
 
     let crash = warning(&one, Code::InstanceCrashed);
     solve(&one, Code::InstanceCrashed)?;

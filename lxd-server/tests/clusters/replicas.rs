@@ -4,6 +4,7 @@ use super::*;
 use base::id::MemberId;
 use lxd_member::db::tables::instances;
 use lxd_member::jobs::Locked;
+use lxd_resources::model::host_parts::OnHost;
 use lxd_workloads::replicas::{replica_lock, replicate_now};
 
 pub(super) const WEB: &str = "/1.0/instances/web";
@@ -75,7 +76,7 @@ fn replicas_avoid_the_failure_domain_and_disappear_with_their_key() -> Outcome {
 
     one.patch(WEB, config("replicas.count", "0"))?;
     wait_until_eq(|| status(&one, "web")["replicas"].take(), json!([]));
-    wait_until_eq(|| one.ctx().runtime.marks().len(), 0);
+    wait_until_eq(|| one.ctx().runtime().marks().len(), 0);
     let stores = |member: &Member| {
         std::fs::read_dir(member.path("local/.replicas")).map_or(0, Iterator::count)
     };
@@ -158,7 +159,7 @@ fn an_evacuation_uses_the_replica_and_reverses_it() -> Outcome {
     wait_until_eq(|| one.stored(), "");
     wait_until_eq(|| holders(&three, "web"), ["node1"]);
     wait_until_eq(|| status(&three, "web")["guarded"].take(), true);
-    wait_until_eq(|| one.ctx().runtime.marks().len(), 0);
+    wait_until_eq(|| one.ctx().runtime().marks().len(), 0);
     Ok(())
 }
 

@@ -105,7 +105,6 @@ const HOUSES: &[House] = &[
             "events",
             "history",
             "access",
-            "data_directory",
             "tls",
             "variables",
             "error",

@@ -7,9 +7,9 @@ const AREAS: &[(&str, &[&str])] = &[
     ("src/api/", &["lxd_member::db", "host", "replicated_sqlite"]),
     ("src/http/", &["lxd_member::db", "host", "replicated_sqlite"]),
     ("src/idempotency/", &["host", "replicated_sqlite"]),
-    ("member/src/db/", &["host"]),
-    ("member/src/peers/", &["host"]),
-    ("member/src/jobs/", &["host"]),
+    ("member/src/db/", &["host_system"]),
+    ("member/src/peers/", &["host_system"]),
+    ("member/src/jobs/", &["host_system"]),
 ];
 
 /// Exceptions for code without a use case: requests are authenticated and may allow stale reads before a use case runs,

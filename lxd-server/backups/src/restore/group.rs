@@ -14,6 +14,7 @@ use lxd_member::db::tables::instances;
 use lxd_member::error::{Error, Result};
 use lxd_member::operations::Progress;
 use lxd_resources::model::expand::{self, Expanded};
+use lxd_resources::model::host_parts::OnHost;
 use lxd_resources::model::locks::instance_locks;
 use lxd_resources::model::placement::Together;
 use lxd_resources::model::projects::Place;
@@ -206,7 +207,7 @@ fn require_idle(ctx: &Context, row: &instances::Instance) -> Result<()> {
             "Instance \"{name}\" of the group is on another member; restore the group by that name, or delete the instance"
         )));
     }
-    if ctx.runtime.is_running(row.id) {
+    if ctx.runtime().is_running(row.id) {
         return Err(Error::invalid(format_args!(
             "Instance \"{name}\" is running; stop all instances of the group first"
         )));

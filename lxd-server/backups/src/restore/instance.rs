@@ -13,6 +13,7 @@ use lxd_member::db::tables::volumes::Volume;
 use lxd_member::error::{Error, Result};
 use lxd_member::jobs::Job;
 use lxd_resources::model::expand::{self, Expanded};
+use lxd_resources::model::host_parts::OnHost;
 use lxd_resources::model::placement::Together;
 use lxd_resources::model::projects::{self, Place};
 use lxd_workloads::instances::exports::from_backup::{self, Downloads};
@@ -146,7 +147,7 @@ impl Restore<'_> {
             self.conclude(request, attachment).await?;
         }
 
-        if request.start && !ctx.runtime.is_running(id) {
+        if request.start && !ctx.runtime().is_running(id) {
             Box::pin(state::start_new(ctx, who, id)).await?;
         }
         Ok(attachments)

@@ -5,6 +5,7 @@ use base::id::InstanceId;
 use lxd_member::context::Context;
 use lxd_member::error::{Error, ErrorContext, Result};
 use lxd_resources::model::expand;
+use lxd_resources::model::host_parts::OnHost;
 use lxd_workloads::instances::exec_program;
 use shared_api::config::protect::Backups;
 use shared_api::instances::InstanceExecPost;
@@ -30,7 +31,7 @@ pub(super) async fn probe(ctx: &Context, id: InstanceId, settings: &Backups) -> 
         loop {
             // The instance has to survive the start of its first process.
             sleep(PAUSE).await;
-            if !ctx.runtime.is_running(id) {
+            if !ctx.runtime().is_running(id) {
                 return Err(Error::invalid("The restored instance has stopped"));
             }
 

@@ -9,13 +9,13 @@ mod restore;
 
 use super::print;
 use crate::args::Cluster;
+use crate::data_directory;
 use base::id::MemberId;
 use base::limits;
 use futures::future::join_all;
 use host::facts;
 use lxd_control::cluster;
 use lxd_control::cluster::server_config::replace_address;
-use lxd_member::data_directory;
 use lxd_member::db::Local;
 use lxd_member::db::sql::RaftNode;
 use lxd_member::db::tables::members::Member;

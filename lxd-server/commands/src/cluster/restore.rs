@@ -2,12 +2,12 @@
 
 use super::{confirm, member_address, open_local, partial_restore, print_next_steps};
 use crate::args::Restore;
+use crate::data_directory;
 use crate::print;
 use base::id::MemberId;
 use futures::future::join_all;
 use host::{facts, storage};
 use jiff::Timestamp;
-use lxd_member::data_directory;
 use lxd_member::db::backup::{self, Backup};
 use lxd_member::db::credentials::{Credentials, MemberTrust};
 use lxd_member::db::inventory::Use;

@@ -14,6 +14,7 @@ use lxd_member::error::{Error, Kind, Result};
 use lxd_member::operations::{NewOperation, Notes, Progress};
 use lxd_member::peers::lookup;
 use lxd_member::tasks::{FLOATING_ADDRESSES, GUARDING};
+use lxd_resources::model::host_parts::OnHost;
 use lxd_resources::model::locks::instance_lock;
 use lxd_workloads::instances::relocate::{Live, Move, Relocation};
 use lxd_workloads::instances::state;
@@ -98,7 +99,7 @@ async fn take_steps(ctx: &Context, mode: &str, progress: &Progress) -> Result<()
         };
         if steps.iter().all(|step| taken.contains(&step.instance.row.id)) {
             for row in steps.iter().map(|step| &step.instance.row) {
-                if !failures.contains(row) && ctx.runtime.is_running(row.id) {
+                if !failures.contains(row) && ctx.runtime().is_running(row.id) {
                     failures.add(row, &Error::conflict("It was started during the evacuation"));
                 }
             }

@@ -18,6 +18,7 @@ use lxd_member::peers::lookup;
 use lxd_member::volume_names::instance_volume;
 use lxd_resources::model::errors::host_error;
 use lxd_resources::model::expand::{self, Expanded};
+use lxd_resources::model::host_parts::OnHost;
 use lxd_resources::model::member;
 use lxd_resources::model::placement::{Groups, Together};
 use lxd_resources::model::policy::Policy;
@@ -68,7 +69,7 @@ pub async fn plan_evacuation(ctx: &Context, mode: &str) -> Result<Vec<Evacuation
         let live = Box::pin(foresee_live(ctx, &mut step, mode)).await;
         if !live
             && matches!(step.action, Action::Migrate(_))
-            && ctx.runtime.is_running(step.instance.row.id)
+            && ctx.runtime().is_running(step.instance.row.id)
             && let Err(error) = start_protection::check_restart(&step.instance.config)
         {
             step.action = Action::Fail(error.to_string());
@@ -228,7 +229,7 @@ async fn foresee_starts(ctx: &Context, steps: &mut [Step]) {
     let mut moves = Vec::new();
     for Step { instance, action, .. } in &*steps {
         if let Action::Migrate(target) = action
-            && ctx.runtime.is_running(instance.row.id)
+            && ctx.runtime().is_running(instance.row.id)
         {
             moves.push(PlannedMove { instance, target });
         }

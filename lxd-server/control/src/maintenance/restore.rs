@@ -9,6 +9,7 @@ use lxd_member::error::{Error, Result};
 use lxd_member::operations::{NewOperation, Progress};
 use lxd_member::peers::reconnect::perform;
 use lxd_member::peers::{Method, lookup};
+use lxd_resources::model::host_parts::OnHost;
 use lxd_resources::model::locks::instance_lock;
 use lxd_resources::model::member;
 use lxd_resources::model::placement::Together;
@@ -80,7 +81,7 @@ async fn bring_all_back(ctx: &Context, progress: &Progress) -> Result<()> {
         .filter(|row| row.node == ctx.node.id() && !row.config.contains_key(EVACUATED_FROM))
     {
         let _locked = ctx.jobs.lock([instance_lock(row.id)]).await;
-        let is_stopped = !ctx.runtime.is_running(row.id);
+        let is_stopped = !ctx.runtime().is_running(row.id);
         if is_stopped
             && state::is_active(ctx, row.id).await?
             && state::admit_unattended(ctx, row.id).await?
@@ -98,7 +99,7 @@ async fn bring_back(ctx: &Context, row: &Instance, own: &str) -> Result<Vec<Inst
     let mut ids = vec![row.id];
     if row.node == ctx.node.id() {
         let _locked = ctx.jobs.lock([instance_lock(row.id)]).await;
-        if !ctx.runtime.is_running(row.id) && state::admit_unattended(ctx, row.id).await? {
+        if !ctx.runtime().is_running(row.id) && state::admit_unattended(ctx, row.id).await? {
             state::start(ctx, row.id).await?;
         }
     } else {

@@ -10,3 +10,4 @@ pub mod path;
 pub mod power;
 pub mod programs;
 pub mod resources;
+pub mod volume;

@@ -29,7 +29,7 @@ use crate::db::quorum_wait;
 use crate::error::{Error, Kind, Result};
 use crate::events::Events;
 use base::{clock, limits};
-use host::programs::cancellable;
+use host_system::programs::cancellable;
 
 /// The description of an operation.
 #[derive(Clone, Debug, Default)]

@@ -7,6 +7,7 @@ use lxd_member::context::Context;
 use lxd_member::db::tables::instances::{self, Instance};
 use lxd_member::error::{Error, ErrorContext, Result};
 use lxd_member::metrics::openmetrics::{Label, Text};
+use lxd_resources::model::host_parts::OnHost;
 
 /// The kinds of memory. The last column has the names of the kernel, whose values are added up. They depend on the
 /// version of cgroups.
@@ -58,7 +59,7 @@ pub(super) async fn add(ctx: &Context, selection: &Selection, text: &mut Text) -
     let node = ctx.node.id();
     let mut rows = ctx.db.read_local(|tx| instances::on_member(tx, node)).await?;
     rows.retain(|row| selection.includes(&row.project));
-    let runtime = ctx.runtime.clone();
+    let runtime = ctx.runtime().clone();
     let read = move || {
         let ids = Vec::from_iter(rows.iter().map(|row| row.id));
         let mut running = runtime.inspect(&ids, true).context("read the states of instances")?;

@@ -11,6 +11,7 @@ use lxd_member::db::tables::members::without_witnesses;
 use lxd_member::error::{ErrorContext, Result};
 use lxd_member::peers::{Method, lookup};
 use lxd_member::tasks::Task;
+use lxd_resources::model::host_parts::OnHost;
 use shared_api::paths;
 use std::collections::HashMap;
 use std::path::Path;
@@ -36,7 +37,7 @@ impl Task<Context> for Sampler {
 
 impl Sampler {
     async fn record(&mut self, ctx: &Context) -> Result<()> {
-        let runtime = ctx.runtime.clone();
+        let runtime = ctx.runtime().clone();
         let own = ctx.node.id();
         let taken = spawn_blocking(move || Readings::take(&*runtime, own)).await;
         let readings = taken.context("read the counters")??;

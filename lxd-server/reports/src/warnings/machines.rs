@@ -7,6 +7,7 @@ use lxd_member::db::tables::instances::Instance;
 use lxd_member::db::tables::warnings::Condition;
 use lxd_member::error::Result;
 use lxd_resources::model::cache;
+use lxd_resources::model::host_parts::OnHost;
 use lxd_resources::model::instance_view::{Selection, Values};
 use lxd_resources::model::names::instance_url;
 use shared_api::health::Code;
@@ -27,13 +28,13 @@ pub(super) async fn conditions(ctx: &Context) -> Vec<Condition> {
     }
 
     let unsupported = ctx
-        .runtime
+        .runtime()
         .hypervisor()
         .await
         .err()
         .map(|message| Condition::new(Code::HypervisorMissing, message));
 
-    let runtime = ctx.runtime.clone();
+    let runtime = ctx.runtime().clone();
     let running =
         tokio::task::spawn_blocking(move || runtime.inspect(&ids, false).unwrap_or_default());
     let running = running.await.unwrap_or_default();

@@ -4,6 +4,7 @@ use host::network::Obstacle;
 use lxd_member::context::Context;
 use lxd_member::db::tables::warnings::Condition;
 use lxd_resources::ingress::serving;
+use lxd_resources::model::host_parts::OnHost;
 use lxd_resources::model::member;
 use lxd_resources::networks::{host_names, ovn};
 use shared_api::address::Address;
@@ -19,7 +20,7 @@ pub async fn obstacles(ctx: &Context, joining: &str) -> Vec<Obstacle> {
     };
 
     let address = address.filter(|address| !host_names::is_host_only(address.ip()));
-    ctx.networks.obstacles(address, ovn::tunnel_address(ctx).await).await
+    ctx.networks().obstacles(address, ovn::tunnel_address(ctx).await).await
 }
 
 /// Returns a condition for each obstacle.

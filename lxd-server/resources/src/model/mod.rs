@@ -7,6 +7,7 @@ pub mod edit;
 pub mod errors;
 pub mod expand;
 pub mod grants;
+pub mod host_parts;
 pub mod instance_view;
 pub mod isos;
 pub mod links;

@@ -6,6 +6,7 @@ use super::floating::{self, Floating};
 use super::listeners::{self, apply_or_restore, check_reachable, find_network, overlap};
 use super::ovn::is_logical;
 use crate::model::edit::Edit;
+use crate::model::host_parts::OnHost;
 use futures::FutureExt;
 use host::network::checked_ports;
 use lxd_member::context::Context;
@@ -34,7 +35,7 @@ impl Task<Context> for HealthChecks {
     const PERIOD: Option<Duration> = Some(Duration::from_secs(1));
 
     async fn run(&mut self, ctx: &Context) -> Result<()> {
-        ctx.networks.check_backends().await;
+        ctx.networks().check_backends().await;
         Ok(())
     }
 }
@@ -158,7 +159,7 @@ pub async fn state(
 ) -> Result<NetworkLoadBalancerState> {
     let balancer =
         NetworkLoadBalancer::get(ctx, Place { network, name: address, target: None }).await?;
-    let offline = ctx.networks.offline_backends(network).await;
+    let offline = ctx.networks().offline_backends(network).await;
     let mut state = NetworkLoadBalancerState::default();
     for (name, port) in checked_ports(&balancer) {
         let new = || NetworkLoadBalancerStateBackendHealth {

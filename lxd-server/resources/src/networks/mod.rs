@@ -39,6 +39,7 @@ use crate::everywhere::reconcile::stored;
 use crate::everywhere::update::Update;
 use crate::everywhere::view::View;
 use crate::model::errors::host_error;
+use crate::model::host_parts::OnHost;
 use crate::model::links::{self, Change};
 use crate::model::users::Users;
 use base::failpoint::reached;
@@ -221,7 +222,7 @@ impl ObjectKind for Networks {
         let planned = on_host(ctx, network, &Lookups::default()).await?;
         planned.tunnel.iter().try_for_each(tunnel::require_unique_address)?;
 
-        let created = driver(&network.kind)?.create(&ctx.networks, &planned).await;
+        let created = driver(&network.kind)?.create(ctx.networks(), &planned).await;
         reached("network: created");
         created.map_err(host_error)?;
         ovn::connect(ctx, network, ovn::Reuse::Success).await
@@ -230,7 +231,7 @@ impl ObjectKind for Networks {
     async fn start(ctx: &Context, network: &HostObject, lookups: &Lookups) -> Result<()> {
         let driver = driver(&network.kind)?;
         let planned = on_host(ctx, network, lookups).await?;
-        let started = driver.start(&ctx.networks, &planned).await;
+        let started = driver.start(ctx.networks(), &planned).await;
         if started.map_err(host_error)? {
             changed::add(ctx, &network.name);
             // The network may have got its first DNS server.
@@ -242,7 +243,7 @@ impl ObjectKind for Networks {
     }
 
     async fn disturbances(ctx: &Context) -> u64 {
-        ctx.networks.changes().await + repeat::count(ctx)
+        ctx.networks().changes().await + repeat::count(ctx)
     }
 
     async fn start_together(ctx: &Context) {
@@ -263,7 +264,7 @@ impl ObjectKind for Networks {
             let planned: Vec<_> = own.map(|network| on_host(ctx, network, lookups)).collect();
             let planned = futures::future::join_all(planned).await;
             let networks: Vec<_> = planned.into_iter().flatten().collect();
-            if let Err(error) = driver.start_together(&ctx.networks, &networks).await {
+            if let Err(error) = driver.start_together(ctx.networks(), &networks).await {
                 tracing::warn!("Starting the networks one by one: {}", host_error(&error).chain());
             }
         }
@@ -273,7 +274,7 @@ impl ObjectKind for Networks {
         ovn::disconnect(ctx, network).await?;
         let driver = driver(&network.kind)?;
         let network = separate(ctx, network)?;
-        driver.delete(&ctx.networks, &network).await.map_err(host_error)
+        driver.delete(ctx.networks(), &network).await.map_err(host_error)
     }
 
     async fn follow_record(ctx: &Context, name: &str) -> Result<()> {

@@ -2,6 +2,7 @@
 //! nobody. The leader asks all members, and the others ask the leader.
 
 use super::shared;
+use crate::model::host_parts::OnHost;
 use crate::model::policy::Policy;
 use base::id::MemberId;
 use base::limits;
@@ -69,7 +70,7 @@ impl Task<Context> for MemorySurvey {
 /// Returns the virtual hardware that this member shares with all others on which a project may run machines. A member
 /// that does not answer counts with its last report.
 pub async fn shared_platform(ctx: &Context, who: &Caller, project: &str) -> Result<Platform> {
-    let own = ctx.runtime.platform().await.map_err(Error::invalid)?;
+    let own = ctx.runtime().platform().await.map_err(Error::invalid)?;
     ask_all(ctx).await?;
 
     let allowed = ctx.db.read_local(|tx| {
@@ -93,7 +94,7 @@ pub async fn memory_report(ctx: &Context) -> MemoryReport {
 
 /// Returns the last known virtual hardware of the members.
 pub(super) async fn platforms(ctx: &Context) -> Platforms {
-    let own = ctx.runtime.platform().await.ok();
+    let own = ctx.runtime().platform().await.ok();
     let mut all = shared::state(ctx).platforms.lock().clone();
     all.remove(&ctx.node.id());
     all.extend(own.map(|own| (ctx.node.id(), own)));
@@ -105,7 +106,7 @@ pub async fn without_hypervisor(ctx: &Context) -> BTreeSet<MemberId> {
     let own = ctx.node.id();
     let mut all = known_without_hypervisor(ctx).clone();
     all.remove(&own);
-    all.extend(ctx.runtime.hypervisor().await.is_err().then_some(own));
+    all.extend(ctx.runtime().hypervisor().await.is_err().then_some(own));
     all
 }
 

@@ -7,6 +7,7 @@ use crate::everywhere::gate;
 use crate::everywhere::kind::{HostObject, ObjectKind, exists_on};
 use crate::model::errors::host_error;
 use crate::model::expand::{self, Expanded};
+use crate::model::host_parts::OnHost;
 use base::failpoint::reached;
 use host::storage::volumes::Volume;
 use host::storage::{Pool, replacement};
@@ -103,7 +104,7 @@ async fn require_stopped(ctx: &Context, pool: &Pool) -> Result<()> {
     });
 
     let runs = |instance: &Expanded| {
-        ctx.runtime.is_running(instance.row.id)
+        ctx.runtime().is_running(instance.row.id)
             && device::pools(&instance.devices).any(|(_, used)| used == pool.name.as_str())
     };
     match all.await?.into_iter().find(runs).map(|instance| instance.row) {

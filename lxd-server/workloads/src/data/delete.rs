@@ -5,6 +5,7 @@ use host::storage::volumes::{self, Volume};
 use lxd_member::context::Context;
 use lxd_member::error::Result;
 use lxd_resources::model::errors::host_error;
+use lxd_resources::model::host_parts::OnHost;
 use lxd_resources::pools::mounted_pool;
 
 /// Deletes a volume and its snapshots. The pool may have been deleted with its contents.
@@ -14,7 +15,7 @@ pub async fn delete_volumes(
     volume: &Volume,
     id: VolumeId,
 ) -> Result<()> {
-    ctx.runtime.close_files(id.instance()).await;
+    ctx.runtime().close_files(id.instance()).await;
     let Some(pool) = mounted_pool(ctx, pool).await? else { return Ok(()) };
     let deleted = async {
         volumes::delete_snapshots(&pool, volume, id.temporary()).await?;

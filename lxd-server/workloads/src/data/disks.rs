@@ -16,6 +16,7 @@ use lxd_member::context::Context;
 use lxd_member::db::new_id;
 use lxd_member::error::Result;
 use lxd_resources::model::errors::host_error;
+use lxd_resources::model::host_parts::OnHost;
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Instant;
@@ -66,7 +67,7 @@ enum Position {
 impl Source<'_> {
     /// Returns whether a machine that uses the volume is running.
     pub fn is_in_use(self, ctx: &Context) -> bool {
-        self.users.iter().any(|id| Machine::new(&*ctx.runtime, *id).is_running())
+        self.users.iter().any(|id| Machine::new(ctx.runtime().as_ref(), *id).is_running())
     }
 
     /// Writes the cached data of a block volume to disk, which a pause would otherwise do.
@@ -155,7 +156,7 @@ impl<'a> Disk<'a> {
 
         let mut reports = Vec::new();
         for &writer in self.source.users {
-            let machine = Machine::new(&*self.ctx.runtime, writer);
+            let machine = Machine::new(self.ctx.runtime().as_ref(), writer);
             if !machine.is_running() {
                 continue;
             }
@@ -222,6 +223,6 @@ impl History {
 
     /// Returns whether a later capture can use the history.
     fn is_continued(&self, ctx: &Context) -> bool {
-        matches!(self.position, Position::Recorded { writer, .. } if ctx.runtime.is_running(writer))
+        matches!(self.position, Position::Recorded { writer, .. } if ctx.runtime().is_running(writer))
     }
 }

@@ -9,6 +9,7 @@ use host::storage::volumes::file_leases::{self, Outstanding};
 use lxd_member::context::Context;
 use lxd_member::error::{Error, Result};
 use lxd_resources::model::errors::host_error;
+use lxd_resources::model::host_parts::OnHost;
 use std::fs::File;
 use std::time::Instant;
 
@@ -67,7 +68,7 @@ impl<'a> FileLeases<'a> {
     }
 
     async fn outstanding(&self, mut ids: Vec<InstanceId>) -> Result<Outstanding> {
-        ids.retain(|id| self.ctx.runtime.is_running(*id));
+        ids.retain(|id| self.ctx.runtime().is_running(*id));
         file_leases::recall(self.pools, &ids).await.map_err(host_error)
     }
 }

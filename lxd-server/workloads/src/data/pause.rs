@@ -10,6 +10,7 @@ use host::storage::Pool;
 use lxd_member::context::Context;
 use lxd_member::error::{Error, Result};
 use lxd_member::jobs::{Job, Locked, Object, Undo};
+use lxd_resources::model::host_parts::OnHost;
 use parking_lot::MutexGuard;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeSet, HashMap};
@@ -70,7 +71,7 @@ pub async fn freeze_guests(ctx: &Context, ids: &[InstanceId]) -> Freezes {
     let mut requests = Vec::new();
     let mut has_failed = false;
     for &id in BTreeSet::from_iter(ids) {
-        let machine = Machine::new(&*ctx.runtime, id);
+        let machine = Machine::new(ctx.runtime().as_ref(), id);
         if !machine.is_running() || is_indefinite(ctx, id) {
             continue;
         }
@@ -95,7 +96,7 @@ pub(crate) async fn exclude(ctx: &Context, id: InstanceId) -> Locked {
 /// Returns whether an instance is frozen until a client resumes it.
 pub fn is_indefinite(ctx: &Context, id: InstanceId) -> bool {
     let pauses = pauses(ctx);
-    !pauses.get(&id).is_some_and(|pause| pause.is_temporary) && ctx.runtime.is_frozen(id)
+    !pauses.get(&id).is_some_and(|pause| pause.is_temporary) && ctx.runtime().is_frozen(id)
 }
 
 /// Continues the processes of an instance after a crash.
@@ -113,7 +114,7 @@ impl Undo for Unpause {
 
 /// Acts on the processes of a running instance.
 pub(crate) async fn control(ctx: &Context, id: InstanceId, action: Control) -> Result<()> {
-    ctx.runtime.control(id, action).await.map_err(control_error)
+    ctx.runtime().control(id, action).await.map_err(control_error)
 }
 
 pub(crate) fn control_error(error: io::Error) -> Error {
@@ -136,13 +137,13 @@ impl Share {
         };
 
         // Each job records the undo action, because any of them can be the last one.
-        let is_temporary = ctx.runtime.is_running(id) && !is_indefinite(ctx, id);
+        let is_temporary = ctx.runtime().is_running(id) && !is_indefinite(ctx, id);
         if is_temporary {
             job.undo(&Unpause(id)).await?;
         }
 
         pauses(ctx).insert(id, Pause { users: Arc::downgrade(&users), is_temporary });
-        if is_temporary && !ctx.runtime.is_frozen(id) {
+        if is_temporary && !ctx.runtime().is_frozen(id) {
             control(ctx, id, Control::Freeze).await?;
         }
         Ok(Self { id, users })
@@ -194,7 +195,7 @@ async fn end(ctx: &Context, job: &mut Job, shares: Vec<Share>) -> Result<()> {
 
 async fn resume(ctx: &Context, id: InstanceId) -> Result<()> {
     // The pause of a machine may still be in progress, so the instance need not be frozen.
-    if ctx.runtime.is_running(id) { control(ctx, id, Control::Unfreeze).await } else { Ok(()) }
+    if ctx.runtime().is_running(id) { control(ctx, id, Control::Unfreeze).await } else { Ok(()) }
 }
 
 /// Returns what is locked while a job joins or leaves a pause.

@@ -12,6 +12,7 @@ use lxd_member::error::{Error, Result};
 use lxd_member::jobs::Job;
 use lxd_member::volume_names::instance_volume;
 use lxd_resources::model::errors::host_error;
+use lxd_resources::model::host_parts::OnHost;
 use lxd_resources::model::locks::data_lock;
 use lxd_resources::model::volume_users;
 use lxd_resources::pools::{mounted_pool, no_pool};
@@ -75,7 +76,7 @@ impl LocalVolume {
 
     /// Returns whether running instances can change one of these parts.
     pub(super) fn may_change(&self, ctx: &Context, parts: &[Option<String>]) -> bool {
-        let is_running = |id: &InstanceId| ctx.runtime.is_running(*id);
+        let is_running = |id: &InstanceId| ctx.runtime().is_running(*id);
         parts.contains(&None) && self.users.iter().any(is_running)
     }
 
@@ -183,7 +184,7 @@ pub(crate) async fn read_together(
     if done.is_ok() {
         let pools = Vec::from_iter(all.iter().map(|reading| reading.pool.clone()));
         let directories = Vec::from_iter(prepared.iter().flat_map(Prepared::directories));
-        let is_still = !ctx.runtime.is_running(user) || prepared.iter().all(Prepared::is_copy);
+        let is_still = !ctx.runtime().is_running(user) || prepared.iter().all(Prepared::is_copy);
         done = match is_still {
             true => read(directories).await,
             false => pause::during(ctx, job, users, &pools, read(directories)).await,

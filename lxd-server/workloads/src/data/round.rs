@@ -15,6 +15,7 @@ use lxd_member::context::Context;
 use lxd_member::error::Result;
 use lxd_member::jobs::{Job, Locked, Object};
 use lxd_resources::model::errors::host_error;
+use lxd_resources::model::host_parts::OnHost;
 use tokio::sync::SemaphorePermit;
 
 /// The place to which a round sends its sections.
@@ -82,7 +83,7 @@ impl Round<'_> {
         self.send_live(tracks).await?;
 
         // A second pause has to capture all volumes again, which drivers that copy them cannot do.
-        let is_running = users.iter().any(|id| ctx.runtime.is_running(*id));
+        let is_running = users.iter().any(|id| ctx.runtime().is_running(*id));
         if is_running && pools.len() == tracks.len() {
             for track in &mut *tracks {
                 track.capture.skip_quiet().await.map_err(host_error)?;

@@ -11,6 +11,7 @@ use lxd_member::context::Context;
 use lxd_member::db::tables::replicas::{self, Replica};
 use lxd_member::error::Result;
 use lxd_resources::model::errors::host_error;
+use lxd_resources::model::host_parts::OnHost;
 use std::path::{Path, PathBuf};
 
 /// A disk whose next section is read from its file.
@@ -28,7 +29,7 @@ impl<'a> Tracked<'a> {
         capture: &Capture,
     ) -> Option<Self> {
         let id = writer.filter(|_| capture.source().is_in_use())?;
-        let machine = Machine::new(&*ctx.runtime, id);
+        let machine = Machine::new(ctx.runtime().as_ref(), id);
         let header = capture.header;
         if header.format != Format::Files || !machine.is_running() {
             return None;
@@ -74,7 +75,7 @@ pub(super) async fn fix(capture: &mut Capture, mut tracked: Option<Tracked<'_>>)
 
 /// Lets a machine forget the changes since all points that no replica or standby has or receives.
 pub(crate) async fn forget_unused(ctx: &Context, id: InstanceId) {
-    let machine = Machine::new(&*ctx.runtime, id);
+    let machine = Machine::new(ctx.runtime().as_ref(), id);
     if !machine.is_running() {
         return;
     }

@@ -18,6 +18,7 @@ use lxd_member::tasks::Task;
 use lxd_member::volume_names::instance_volume;
 use lxd_resources::model::delete_protection;
 use lxd_resources::model::errors::host_error;
+use lxd_resources::model::host_parts::OnHost;
 use lxd_resources::model::locks::{data_lock, instance_lock, name_lock};
 use lxd_resources::model::names::instance_url;
 use lxd_resources::model::protect;
@@ -76,7 +77,7 @@ impl Undo for Abandoned {
             if is_recovered {
                 return Ok(());
             }
-            if ctx.runtime.is_running(id) {
+            if ctx.runtime().is_running(id) {
                 state::halt(ctx, id, Stop::Forced).await?;
             }
             forget(ctx, id).await?;

@@ -11,6 +11,7 @@ use lxd_member::db::tables::profiles;
 use lxd_member::db::tables::snapshots::{Saved, Snapshot};
 use lxd_member::error::{Error, Result};
 use lxd_resources::model::expand::{self, Expanded};
+use lxd_resources::model::host_parts::OnHost;
 use lxd_resources::model::policy::Policy;
 use lxd_resources::model::root_disk::{self, RootDisk};
 use lxd_resources::model::{grants, projects};
@@ -68,7 +69,7 @@ pub(super) fn check_new(
 /// Returns an error unless this member can run instances of a type.
 pub(super) async fn require_support(ctx: &Context, kind: InstanceKind) -> Result<()> {
     if kind.needs_hypervisor()
-        && let Err(reason) = ctx.runtime.hypervisor().await
+        && let Err(reason) = ctx.runtime().hypervisor().await
     {
         let advice =
             if ctx.node.is_clustered() { "; choose another member with --target" } else { "" };
@@ -106,7 +107,7 @@ pub(super) async fn check_on_host(
     keys.retain(|key, _| changes.keys.contains(key));
     // The member that changed a profile may allow privileged containers.
     check_privileges(&keys)?;
-    ctx.runtime.check(config, devices, changes).await.map_err(Error::invalid)
+    ctx.runtime().check(config, devices, changes).await.map_err(Error::invalid)
 }
 
 /// Checks on this member the changes of a profile that an instance does not override.

@@ -19,6 +19,7 @@ use lxd_member::error::{Error, Kind, Result};
 use lxd_member::operations::NewOperation;
 use lxd_member::peers::lookup;
 use lxd_resources::model::expand::{self, Expanded};
+use lxd_resources::model::host_parts::OnHost;
 use lxd_resources::model::names::instance_url;
 use serde::{Deserialize, Serialize};
 use shared_api::events::Requestor;
@@ -167,7 +168,7 @@ impl StateChanges {
         require_here(ctx, id, &self.project).await?;
         let action = match action {
             Action::Start if pause::is_indefinite(ctx, id) => Action::Unfreeze,
-            Action::Restart(_) if !ctx.runtime.is_running(id) => return Ok(()),
+            Action::Restart(_) if !ctx.runtime().is_running(id) => return Ok(()),
             action => action,
         };
 
@@ -212,13 +213,13 @@ fn batches(action: Action, all: Vec<Expanded>) -> Vec<Vec<Expanded>> {
 
 /// Returns whether an action has nothing left to do for an instance.
 fn is_reached(ctx: &Context, id: InstanceId, action: Action) -> bool {
-    let is_running = ctx.runtime.is_running(id);
+    let is_running = ctx.runtime().is_running(id);
     match action {
         Action::Start => is_running,
         Action::Stop(_) => !is_running,
         Action::Restart(_) => false,
-        Action::Freeze => !is_running || ctx.runtime.is_frozen(id),
-        Action::Unfreeze => !is_running || !ctx.runtime.is_frozen(id),
+        Action::Freeze => !is_running || ctx.runtime().is_frozen(id),
+        Action::Unfreeze => !is_running || !ctx.runtime().is_frozen(id),
     }
 }
 

@@ -17,6 +17,7 @@ use lxd_member::tasks::Task;
 use lxd_resources::model::edit::Edit;
 use lxd_resources::model::errors::host_error;
 use lxd_resources::model::expand::{self, Expanded};
+use lxd_resources::model::host_parts::OnHost;
 use lxd_resources::model::locks::instance_lock;
 use lxd_resources::model::projects;
 use lxd_resources::model::root_disk::{self, RootDisk};
@@ -47,7 +48,7 @@ pub(super) async fn apply_changed(
         let pool = available_pool(ctx, &found).await?;
         Box::pin(root_disk::apply(ctx, &pool, &found)).await?;
     }
-    if !ctx.runtime.is_running(id) {
+    if !ctx.runtime().is_running(id) {
         return Ok(());
     }
     health::follow(ctx, &found);
@@ -65,7 +66,7 @@ pub(super) async fn apply_changed(
     ports::change_container(ctx, &on_host).await?;
     let remaining = on_host.bridge_ports().map_err(host_error)?;
     boundary::detach(ctx, id, &remaining).await;
-    ctx.runtime.release_interfaces(id).await;
+    ctx.runtime().release_interfaces(id).await;
     Ok(())
 }
 
@@ -109,7 +110,7 @@ pub(super) async fn prepare_networks(
     instance: &host::instance::Instance,
     changed: &[String],
 ) -> Result<()> {
-    ctx.runtime.reserve_interfaces(instance).map_err(host_error)?;
+    ctx.runtime().reserve_interfaces(instance).map_err(host_error)?;
     let mut leases = instance.leases().map_err(host_error)?;
     for lease in &mut leases {
         let found = ctx.db.read_local(|tx| NETWORKS.by_name(tx, lease.network.as_str())).await?;
@@ -146,7 +147,7 @@ pub(super) async fn remove_rules(ctx: &Context, id: InstanceId) -> Result<()> {
     boundary::detach(ctx, id, &BTreeSet::new()).await;
     let removed = shared::state(ctx).firewall.set(&ctx.dir, id, InstanceRules::default()).await;
     removed.map_err(host_error)?;
-    ctx.runtime.release_interfaces(id).await;
+    ctx.runtime().release_interfaces(id).await;
     Ok(())
 }
 

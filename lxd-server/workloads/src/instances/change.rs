@@ -14,6 +14,7 @@ use lxd_member::error::{Error, Result};
 use lxd_member::history::{self, Detailed};
 use lxd_member::operations::Notes;
 use lxd_resources::model::expand::{self, Expanded};
+use lxd_resources::model::host_parts::OnHost;
 use lxd_resources::model::names::instance_url;
 use lxd_resources::model::placement;
 use lxd_resources::model::policy::Policy;
@@ -170,7 +171,7 @@ async fn pending(ctx: &Context, place: Place<'_>, name: &str) -> Result<Vec<Stri
     let row = ctx.db.read_local(|tx| instances::by_name(tx, place.project, name)).await?;
     let Some(row) = row.filter(|row| row.kind.needs_hypervisor()) else { return Ok(Vec::new()) };
 
-    let mut found = ctx.runtime.inspect(&[row.id], false).unwrap_or_default();
+    let mut found = ctx.runtime().inspect(&[row.id], false).unwrap_or_default();
     Ok(found.remove(&row.id).unwrap_or_default().pending)
 }
 
@@ -188,7 +189,7 @@ fn describe(old: &instances::Instance, new: &instances::Instance) -> String {
 async fn apply_change(ctx: &Context, former: &Expanded) -> Result<()> {
     let id = former.row.id;
     let new = ctx.db.read_local(|tx| expand::by_id(tx, id)).await?;
-    if ctx.runtime.is_running(id) {
+    if ctx.runtime().is_running(id) {
         admission::check_running(ctx, former, &new).await?;
     }
 

@@ -9,6 +9,7 @@ use lxd_member::error::{Error, ErrorContext, Result};
 use lxd_member::operations::Metadata;
 use lxd_member::operations::sockets::Socket;
 use lxd_resources::model::expand;
+use lxd_resources::model::host_parts::OnHost;
 use lxd_resources::model::names::instance_url;
 use serde_json::Value;
 use shared_api::events::CONSOLE;
@@ -42,7 +43,7 @@ async fn open_terminal(
     request: &InstanceConsolePost,
 ) -> Result<Operation> {
     let id = ctx.db.read_local(|tx| expand::find(tx, project, name)).await?.row.id;
-    if !ctx.runtime.is_running(id) {
+    if !ctx.runtime().is_running(id) {
         return Err(Error::invalid("Instance is not running"));
     }
     let size = streams::size(request.width, request.height);
@@ -53,7 +54,7 @@ async fn open_terminal(
     operations.spawn_with_sockets(task, 2, metadata, move |progress, sockets| async move {
         let sockets = sockets.connected().await?;
         require_here(&ctx, id, &project).await?;
-        let opened = async { ctx.runtime.access(id)?.open_console(size).await };
+        let opened = async { ctx.runtime().access(id)?.open_console(size).await };
         // The instance may have stopped since the request.
         let failed =
             |error: io::Error| Error::internal("Failed to open the console").caused_by(error);
@@ -75,7 +76,7 @@ async fn open_terminal(
 /// Empties the log of the console of an instance of this member.
 pub async fn clear_console_log(ctx: &Context, project: &str, name: &str) -> Result<()> {
     let id = ctx.db.read_local(|tx| expand::find(tx, project, name)).await?.row.id;
-    let access = ctx.runtime.access(id);
+    let access = ctx.runtime().access(id);
     let done = tokio::task::spawn_blocking(move || access?.clear_console_log()).await;
     done.context("wait for the log")?.context("clear the log of the console")
 }

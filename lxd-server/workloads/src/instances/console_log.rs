@@ -8,6 +8,7 @@ use lxd_member::context::Context;
 use lxd_member::db::tables::instances::{self, Instance};
 use lxd_member::error::{Error, ErrorContext, Result};
 use lxd_resources::model::expand;
+use lxd_resources::model::host_parts::OnHost;
 use lxd_resources::model::locks::instance_lock;
 use std::io;
 use std::time::Duration;
@@ -125,11 +126,11 @@ impl Reader {
     async fn is_over(&self) -> Result<bool> {
         let ctx = &self.ctx;
         let id = self.named.id;
-        Ok(!ctx.runtime.is_running(id)
+        Ok(!ctx.runtime().is_running(id)
             && !ctx.local.is_running(id).await?
             && !outages::is_retried(ctx, id)
             && !ctx.jobs.is_locked(&instance_lock(id))
-            && !ctx.runtime.is_running(id))
+            && !ctx.runtime().is_running(id))
     }
 
     /// Returns an error if the instance has left this member, or the name for which the client was authorised.

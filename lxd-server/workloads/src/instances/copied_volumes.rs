@@ -19,6 +19,7 @@ use lxd_member::error::{Error, Result};
 use lxd_member::jobs::{Job, Undo};
 use lxd_member::operations::{Notes, Progress};
 use lxd_resources::model::expand::{self, Expanded};
+use lxd_resources::model::host_parts::OnHost;
 use lxd_resources::model::locks::{instance_lock, volume_lock};
 use lxd_resources::model::placement::Together;
 use lxd_resources::model::projects::{self, Place};
@@ -74,7 +75,7 @@ impl CopiedVolumes {
     pub(super) async fn capture(&mut self, ctx: &Context) -> Result<()> {
         // The lock of a stopped instance of this member keeps it from starting, which saves the snapshot.
         let may_change =
-            self.original.node != ctx.node.id() || ctx.runtime.is_running(self.original.id);
+            self.original.node != ctx.node.id() || ctx.runtime().is_running(self.original.id);
         if self.all.is_empty() || !may_change {
             return Ok(());
         }
@@ -132,7 +133,7 @@ impl CopiedVolumes {
     ) -> Result<()> {
         if let Origin::Copy(original) = &mut origin {
             self.adapt(ctx, original).await?;
-            if original.snapshot.is_none() && ctx.runtime.is_running(self.original.id) {
+            if original.snapshot.is_none() && ctx.runtime().is_running(self.original.id) {
                 return Err(Error::conflict("The instance was started in the meantime"));
             }
         }

@@ -4,6 +4,7 @@ use base::id::InstanceId;
 use host::instance;
 use lxd_member::context::Context;
 use lxd_member::error::{ErrorContext, Result};
+use lxd_resources::model::host_parts::OnHost;
 use shared_api::instances::CRASH_LOG;
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom, Write};
@@ -22,7 +23,7 @@ pub(super) async fn save(ctx: &Context, id: InstanceId) {
 
 async fn try_save(ctx: &Context, id: InstanceId) -> Result<()> {
     let directory = instance::records(&ctx.dir, id);
-    let access = ctx.runtime.access(id);
+    let access = ctx.runtime().access(id);
     let saved = tokio::task::spawn_blocking(move || {
         let console = access?.console_log()?;
         let runtime = tail(&directory.join("lxc.log"))?;

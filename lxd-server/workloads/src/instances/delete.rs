@@ -23,6 +23,7 @@ use lxd_member::volume_names::instance_volume;
 use lxd_resources::model::delete_protection;
 use lxd_resources::model::errors::host_error;
 use lxd_resources::model::expand::{self, Expanded};
+use lxd_resources::model::host_parts::OnHost;
 use lxd_resources::model::links;
 use lxd_resources::model::locks::{data_lock, instance_lock};
 use lxd_resources::model::names::instance_url;
@@ -53,7 +54,7 @@ pub async fn delete(
     if if_running == IfRunning::Kill && found.row.node != ctx.node.id() {
         return abandon::abandon(ctx, who, &found.row).await;
     }
-    if if_running == IfRunning::Reject && ctx.runtime.is_running(found.row.id) {
+    if if_running == IfRunning::Reject && ctx.runtime().is_running(found.row.id) {
         return Err(Error::invalid("Instance is running"));
     }
     let task = task("Deleting instance", project, name);
@@ -75,7 +76,7 @@ pub async fn delete(
 
         let Instance { id, project, name, .. } = &found.row;
         let source = instance_url(project, name);
-        if ctx.runtime.is_running(*id) {
+        if ctx.runtime().is_running(*id) {
             if if_running == IfRunning::Reject {
                 return Err(Error::invalid("Instance is running"));
             }
@@ -95,7 +96,7 @@ pub async fn delete(
 pub(super) async fn discard(ctx: &Context, who: &Caller, id: InstanceId) -> Result<()> {
     let created = ctx.db.read_local(|tx| expand::by_id(tx, id)).await?;
     let (_locked, Expanded { row, .. }) = lock_named(ctx, &created.row).await?;
-    if ctx.runtime.is_running(id) {
+    if ctx.runtime().is_running(id) {
         return Err(Error::invalid("Instance is running"));
     }
 
@@ -117,7 +118,7 @@ async fn interrupt(ctx: &Context, who: &Caller, found: &Expanded) -> Result<bool
 
 /// Returns the outcome of a forced stop, which fails if the instance has crashed just before.
 fn unless_ended(ctx: &Context, id: InstanceId, stopped: Result<()>) -> Result<()> {
-    if ctx.runtime.is_running(id) { stopped } else { Ok(()) }
+    if ctx.runtime().is_running(id) { stopped } else { Ok(()) }
 }
 
 /// Deletes a stopped instance that the caller has locked. From its first step on, this is completed even if the daemon

@@ -12,6 +12,7 @@ use lxd_member::db::tables::key_users;
 use lxd_member::error::{Error, Result};
 use lxd_member::tasks::{AUTOSTART, GUARDING};
 use lxd_resources::model::expand::{self, Expanded};
+use lxd_resources::model::host_parts::OnHost;
 use lxd_resources::model::links::{self, Change, Named, Referent};
 use lxd_resources::pools;
 use shared_api::config::dependencies::{self, Condition, KEY};
@@ -30,7 +31,7 @@ struct Awaited {
 pub(super) async fn must_wait(ctx: &Context, dependent: &Expanded) -> Result<bool> {
     let id = dependent.row.id;
     // The instances of a restore test have no keys that name others.
-    if trial::provider(ctx, id).is_some_and(|provider| !ctx.runtime.is_running(provider)) {
+    if trial::provider(ctx, id).is_some_and(|provider| !ctx.runtime().is_running(provider)) {
         wait_for(ctx, id, "The instance whose network it uses is stopped".to_owned());
         return Ok(true);
     }
@@ -172,7 +173,7 @@ impl Awaited {
     /// Returns the end of a sentence about the instance, unless it meets the condition.
     fn obstacle(&self, ctx: &Context) -> Option<&'static str> {
         let id = self.instance.row.id;
-        let is_running = ctx.runtime.is_running(id);
+        let is_running = ctx.runtime().is_running(id);
         match self.condition {
             Condition::Started if is_running => None,
             Condition::Healthy if is_running => match health::of(ctx, id).map(|it| it.status) {

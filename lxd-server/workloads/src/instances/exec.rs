@@ -12,6 +12,7 @@ use lxd_member::error::{Error, Result};
 use lxd_member::operations::sockets::Socket;
 use lxd_member::operations::{Metadata, Progress};
 use lxd_resources::model::expand::{self, Expanded};
+use lxd_resources::model::host_parts::OnHost;
 use lxd_resources::model::names::instance_url;
 use serde_json::{Value, json};
 use shared_api::config::Map;
@@ -33,13 +34,13 @@ pub async fn exec(
     request: InstanceExecPost,
 ) -> Result<Operation> {
     let found = ctx.db.read_local(|tx| expand::find(tx, project, name)).await?;
-    if !ctx.runtime.is_running(found.row.id) {
+    if !ctx.runtime().is_running(found.row.id) {
         return Err(Error::invalid("Instance is not running"));
     }
     if pause::is_indefinite(ctx, found.row.id) {
         return Err(Error::invalid("Instance is frozen"));
     }
-    let access = ctx.runtime.access(found.row.id).map_err(host_error)?;
+    let access = ctx.runtime().access(found.row.id).map_err(host_error)?;
     access.require_ready().map_err(Error::invalid)?;
     let program = program_in(ctx, &found, &request);
     if request.account.is_some() && program.account.is_none() {

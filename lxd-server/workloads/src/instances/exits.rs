@@ -6,6 +6,7 @@ use host::instance::{Crash, Ending, application};
 use lxd_member::context::Context;
 use lxd_member::db::tables::instances::Instance;
 use lxd_member::tasks::AUTOSTART;
+use lxd_resources::model::host_parts::OnHost;
 use lxd_resources::pools;
 use shared_api::instances::InstanceState;
 use shared_api::instances::application::HealthStatus;
@@ -37,9 +38,9 @@ pub(super) async fn of(ctx: &Context, row: &Instance) -> Option<i32> {
 /// processes for lack of memory.
 pub(super) fn is_out_of_memory(ctx: &Context, id: InstanceId, state: &InstanceState) -> bool {
     match (state.exit_code, state.health.as_ref().map(|health| health.status)) {
-        (Some(code @ 1..), _) => ctx.runtime.crash(id) == Some(Crash::OutOfMemory(code)),
+        (Some(code @ 1..), _) => ctx.runtime().crash(id) == Some(Crash::OutOfMemory(code)),
         (None, Some(HealthStatus::Unhealthy)) => {
-            ctx.runtime.statistics(id).is_ok_and(|statistics| statistics.memory_kills > 0)
+            ctx.runtime().statistics(id).is_ok_and(|statistics| statistics.memory_kills > 0)
         }
         _ => false,
     }
@@ -49,10 +50,10 @@ pub(super) fn is_out_of_memory(ctx: &Context, id: InstanceId, state: &InstanceSt
 fn observe(ctx: &Context, row: &Instance) -> Option<i32> {
     let id = row.id;
     let is_own_end =
-        ctx.runtime.ended(id) == Some(Ending::Stop) && !autorestart::is_disarmed(ctx, id);
+        ctx.runtime().ended(id) == Some(Ending::Stop) && !autorestart::is_disarmed(ctx, id);
     let applies = is_own_end && is_readable(ctx, row) && application::exists(&directory(ctx, row));
 
-    applies.then(|| ctx.runtime.crash(id).map_or(0, Crash::exit_code))
+    applies.then(|| ctx.runtime().crash(id).map_or(0, Crash::exit_code))
 }
 
 /// Returns whether the volume of an instance can be read. A failed disk may hang.

@@ -13,6 +13,7 @@ use lxd_member::history::Entry;
 use lxd_member::operations::Metadata;
 use lxd_resources::model::errors::host_error;
 use lxd_resources::model::expand::{self, Expanded};
+use lxd_resources::model::host_parts::OnHost;
 use lxd_resources::model::locks::place_lock;
 use lxd_resources::model::names::instance_url;
 use shared_api::config::device;
@@ -91,10 +92,10 @@ async fn find(ctx: &Context, project: &str, name: &str) -> Result<(Access, PathB
     let id = found.row.id;
     let volume = directory(ctx, &found.row);
     // Changes would not reach the new place.
-    if ctx.jobs.is_locked(&place_lock(id)) && !ctx.runtime.is_running(id) {
+    if ctx.jobs.is_locked(&place_lock(id)) && !ctx.runtime().is_running(id) {
         return Err(Error::conflict("The instance is being moved"));
     }
-    if !ctx.runtime.is_running(id) {
+    if !ctx.runtime().is_running(id) {
         if found.row.kind.has_block_disks() {
             return Err(Error::invalid("Instance is not running"));
         }
@@ -109,7 +110,7 @@ async fn find(ctx: &Context, project: &str, name: &str) -> Result<(Access, PathB
         return Err(Error::invalid("Instance is frozen"));
     }
 
-    let mut access = ctx.runtime.access(id).map_err(lost)?;
+    let mut access = ctx.runtime().access(id).map_err(lost)?;
     access.require_ready().map_err(Error::invalid)?;
     if access.is_stopped() {
         Box::pin(include_disks(ctx, found, &mut access)).await?;

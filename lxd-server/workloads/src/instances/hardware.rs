@@ -8,6 +8,7 @@ use lxd_member::db::Tx;
 use lxd_member::db::tables::instances;
 use lxd_member::error::{Error, Result};
 use lxd_resources::model::expand::Expanded;
+use lxd_resources::model::host_parts::OnHost;
 use lxd_resources::model::projects;
 use shared_api::config::device::get;
 use shared_api::config::hardware::{GENERATION, LATEST, PREFIX, Platform, VERSION};
@@ -82,7 +83,7 @@ pub(super) async fn check_running(
     source: Source,
     changes: &Changes,
 ) -> Result<()> {
-    let size = ctx.runtime.machine_state(new.row.id).and_then(|state| state.size);
+    let size = ctx.runtime().machine_state(new.row.id).and_then(|state| state.size);
     let Some(MachineSize { cpus, memory }) = size else { return Ok(()) };
 
     // After a decrease, or an increase that is rolled back, the project would count less than the guest has.

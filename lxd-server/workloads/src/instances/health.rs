@@ -10,6 +10,7 @@ use lxd_member::db::tables::warnings::Condition;
 use lxd_member::error::Result;
 use lxd_member::tasks::{AUTOSTART, WARNINGS, WITHDRAWALS};
 use lxd_resources::model::expand::{self, Expanded};
+use lxd_resources::model::host_parts::OnHost;
 use lxd_resources::model::names::instance_url;
 use parking_lot::MutexGuard;
 use shared_api::health::Code;
@@ -70,7 +71,7 @@ impl Verdict {
 /// Returns the health of a running instance of this member, if it has a check.
 pub fn of(ctx: &Context, id: InstanceId) -> Option<InstanceHealth> {
     let health = checkers(ctx).get(&id)?.verdict.health.clone();
-    ctx.runtime.is_running(id).then_some(health)
+    ctx.runtime().is_running(id).then_some(health)
 }
 
 /// Returns a warning for each unhealthy instance.
@@ -146,7 +147,7 @@ async fn repeat(ctx: Context, id: InstanceId, check: Check) {
     let start = Instant::now();
     let mut status = HealthStatus::Starting;
 
-    while ctx.runtime.is_running(id) {
+    while ctx.runtime().is_running(id) {
         let Some(result) = probe(&ctx, id, &check).await else {
             sleep(STARTING_INTERVAL).await;
             continue;
@@ -182,7 +183,7 @@ async fn repeat(ctx: Context, id: InstanceId, check: Check) {
 
 /// Runs a check once. There is no result while the instance is frozen. Its output is discarded, as it may have secrets.
 async fn probe(ctx: &Context, id: InstanceId, check: &Check) -> Option<Result<(), String>> {
-    if ctx.runtime.is_frozen(id) {
+    if ctx.runtime().is_frozen(id) {
         return None;
     }
     let found = ctx.db.read_local(|tx| expand::by_id(tx, id)).await.ok()?;
@@ -191,14 +192,14 @@ async fn probe(ctx: &Context, id: InstanceId, check: &Check) -> Option<Result<()
     let program =
         Exec { account: check.account.clone(), ..exec::program_in(ctx, &found, &request) };
 
-    let run = async { ctx.runtime.access(id)?.run(&program, None)?.wait().await };
+    let run = async { ctx.runtime().access(id)?.run(&program, None)?.wait().await };
     let problem = match timeout(check.timeout, run).await {
         Ok(Ok(exit)) if exit.code == 0 => return Some(Ok(())),
         Ok(Ok(exit)) => format!("ends with exit code {}", exit.code),
         Ok(Err(error)) => format!("cannot run: {error}"),
         Err(_) => format!("takes longer than {} seconds", check.timeout.as_secs()),
     };
-    (!ctx.runtime.is_frozen(id)).then(|| Err(format!("Its health check {problem}")))
+    (!ctx.runtime().is_frozen(id)).then(|| Err(format!("Its health check {problem}")))
 }
 
 fn checkers(ctx: &Context) -> MutexGuard<'_, BTreeMap<InstanceId, Checker>> {

@@ -13,6 +13,7 @@ use lxd_member::db::tables::{addresses, instances};
 use lxd_member::error::{Error, Result};
 use lxd_member::operations::Notes;
 use lxd_resources::model::expand::{self, Expanded, UsedProfiles};
+use lxd_resources::model::host_parts::OnHost;
 use sha2::{Digest, Sha256};
 use shared_api::config::{Devices, Map, interface_names};
 use shared_api::instances::identity::{self, Identity, Kind};
@@ -179,7 +180,7 @@ pub(super) fn check_foreign(
 pub(super) async fn check_start(ctx: &Context, found: &Expanded) -> Result<()> {
     for identity in of(found).into_iter().filter(|identity| identity.kind == Kind::Mac) {
         let others = ctx.db.read_local(|tx| sharing(tx, found.row.id, &identity)).await?;
-        if others.into_iter().any(|id| ctx.runtime.is_running(id)) {
+        if others.into_iter().any(|id| ctx.runtime().is_running(id)) {
             return Err(Error::conflict(format_args!(
                 "{identity} already defined on another NIC. To get a new one, run: {}",
                 identity.remedy(&found.row.name)

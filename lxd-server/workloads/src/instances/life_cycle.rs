@@ -8,6 +8,7 @@ use lxd_member::context::Context;
 use lxd_member::error::{Error, Result};
 use lxd_member::history::Entry;
 use lxd_resources::model::expand::{self, Expanded};
+use lxd_resources::model::host_parts::OnHost;
 use lxd_resources::model::names::instance_url;
 use shared_api::config::device::get;
 use shared_api::config::life_cycle::{self, POST_START, PRE_STOP, Step};
@@ -51,7 +52,7 @@ pub(super) async fn complete_start(ctx: &Context, who: &Caller, found: &Expanded
 /// Runs the commands of an instance that is about to shut down. Their failure does not prevent the stop.
 pub(super) async fn before_stop(ctx: &Context, id: InstanceId, limit: Option<Duration>) {
     let Ok(found) = ctx.db.read_local(|tx| expand::by_id(tx, id)).await else { return };
-    if get(&found.config, PRE_STOP).is_some() && !ctx.runtime.is_frozen(id) {
+    if get(&found.config, PRE_STOP).is_some() && !ctx.runtime().is_frozen(id) {
         let _ = run(ctx, &found, PRE_STOP, limit.unwrap_or(LIFE_CYCLE_TIMEOUT)).await;
     }
 }
@@ -87,7 +88,7 @@ async fn run_step(ctx: &Context, found: &Expanded, step: Step) -> Result<(), Str
     let request = InstanceExecPost { command, environment, cwd, account, ..Default::default() };
     let program = exec::program_in(ctx, found, &request);
 
-    let exit = async { ctx.runtime.access(found.row.id)?.run(&program, None)?.wait().await };
+    let exit = async { ctx.runtime().access(found.row.id)?.run(&program, None)?.wait().await };
     match exit.await {
         Ok(exit) if exit.code == 0 => Ok(()),
         Ok(exit) => Err(format!("ends with exit code {}", exit.code)),

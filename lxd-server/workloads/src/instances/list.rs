@@ -14,6 +14,7 @@ use lxd_member::error::{ErrorContext, Result};
 use lxd_member::peers::lookup;
 use lxd_member::volume_names::instance_volume;
 use lxd_resources::model::expand::{self, Expanded};
+use lxd_resources::model::host_parts::OnHost;
 use lxd_resources::pools::{self, volume_path};
 use serde::{Deserialize, Serialize};
 use shared_api::config::Map;
@@ -117,7 +118,7 @@ async fn inspect(
     let read = tokio::task::spawn_blocking(move || -> Result<HashMap<InstanceId, HostState>> {
         let ctx = own;
         let ids = Vec::from_iter(rows.iter().map(|row| row.id));
-        let running = ctx.runtime.inspect(&ids, is_detailed);
+        let running = ctx.runtime().inspect(&ids, is_detailed);
         let mut running = running.context("read the states of instances")?;
         let state = |row: &instances::Instance| {
             let running = running.remove(&row.id);

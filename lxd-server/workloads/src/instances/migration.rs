@@ -20,6 +20,7 @@ use lxd_member::db::tables::snapshots as table;
 use lxd_member::error::{Error, Result};
 use lxd_member::operations::Notes;
 use lxd_resources::model::expand;
+use lxd_resources::model::host_parts::OnHost;
 use lxd_resources::model::names::instance_url;
 use lxd_resources::model::project_limits;
 use lxd_resources::model::projects::Place;
@@ -50,7 +51,7 @@ pub async fn send_instance(
     request: InstancePost,
 ) -> Result<Operation> {
     let row = ctx.db.read_local(|tx| expand::find(tx, place.project, name)).await?.row;
-    if request.live == Some(true) && ctx.runtime.is_running(row.id) {
+    if request.live == Some(true) && ctx.runtime().is_running(row.id) {
         return Err(no_live_migration(row.kind));
     }
     let is_alone = request.instance_only || request.container_only;
@@ -124,7 +125,7 @@ async fn send(
     // The receiver requests one volume after the other, and all have to be from one moment.
     let mut temporary = None;
     if has_volumes
-        && ctx.runtime.is_running(row.id)
+        && ctx.runtime().is_running(row.id)
         && !migrated_volumes::own(&ctx, row.id).await?.is_empty()
     {
         temporary = Some(Box::pin(TemporarySnapshot::begin(&ctx, &row)).await?);
@@ -170,7 +171,7 @@ impl Sender<'_> {
 
         let disks =
             if has_volumes { migrated_volumes::own(ctx, named.id).await? } else { Vec::new() };
-        if !disks.is_empty() && temporary.is_none() && ctx.runtime.is_running(named.id) {
+        if !disks.is_empty() && temporary.is_none() && ctx.runtime().is_running(named.id) {
             return Err(Error::conflict("The instance was started in the meantime"));
         }
         let _volumes = migrated_volumes::offer(ctx, who, link, &disks, &mut offer).await?;

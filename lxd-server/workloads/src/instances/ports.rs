@@ -12,6 +12,7 @@ use lxd_member::db::tables::scope::Scope;
 use lxd_member::error::{Error, Result};
 use lxd_resources::model::errors::host_error;
 use lxd_resources::model::expand::Expanded;
+use lxd_resources::model::host_parts::OnHost;
 use lxd_resources::networks::ovn;
 use shared_api::config::Devices;
 
@@ -27,7 +28,7 @@ pub(super) async fn connect(ctx: &Context, instance: &Instance, changed: &[Strin
         try_to_set(ctx, instance.id, &ports).await;
         return Ok(());
     }
-    if ctx.runtime.is_running(instance.id) {
+    if ctx.runtime().is_running(instance.id) {
         ovn::apply(ctx).await?;
         return set(ctx, instance.id, &ports).await;
     }
@@ -74,10 +75,10 @@ pub(super) async fn change_container(ctx: &Context, instance: &Instance) -> Resu
 
 /// Changes a running instance. A mirror ends first if the writable disks change, and the next round starts another.
 async fn change(ctx: &Context, instance: &Instance) -> Result<()> {
-    let mut changed = ctx.runtime.change(instance).await;
+    let mut changed = ctx.runtime().change(instance).await;
     if matches!(changed, Err(host::instance::Error::Mirrored)) {
         Box::pin(crate::replicas::mirror::end(ctx, instance.id)).await?;
-        changed = ctx.runtime.change(instance).await;
+        changed = ctx.runtime().change(instance).await;
     }
     changed.map_err(host_error)
 }

@@ -13,6 +13,7 @@ use lxd_member::db::tables::profiles::Profile;
 use lxd_member::error::{Error, Result};
 use lxd_member::peers::notify::{self, Notice};
 use lxd_resources::model::expand::{self, Expanded};
+use lxd_resources::model::host_parts::OnHost;
 use lxd_resources::model::locks::instance_lock;
 use lxd_resources::model::policy::Policy;
 use lxd_resources::model::projects;
@@ -202,7 +203,7 @@ async fn apply_here(
             admission::check_inherited(ctx, row.id, changes).await?;
 
             // The lock excludes a start that has read the former profile.
-            if reach == Reach::Running && !ctx.runtime.is_running(row.id) {
+            if reach == Reach::Running && !ctx.runtime().is_running(row.id) {
                 return Ok(());
             }
 

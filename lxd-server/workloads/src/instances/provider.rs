@@ -15,6 +15,7 @@ use lxd_member::db::tables::instances;
 use lxd_member::error::{Error, Result};
 use lxd_member::jobs::{self, Locked};
 use lxd_resources::model::expand::{self, Expanded};
+use lxd_resources::model::host_parts::OnHost;
 use lxd_resources::model::placement::Together;
 use shared_api::config::device::get;
 use shared_api::config::shared_network::KEY;
@@ -64,7 +65,7 @@ pub(super) async fn resolve(ctx: &Context, mut found: Expanded) -> Result<Expand
     if shared_network::provider(config).is_some() {
         return Err(unusable(&row.name, "it uses that of another instance"));
     }
-    if !ctx.runtime.is_running(row.id) {
+    if !ctx.runtime().is_running(row.id) {
         return Err(unusable(&row.name, "it is not running"));
     }
     shared_network::check_settings(&found.config, &found.devices).map_err(Error::invalid)?;
@@ -84,7 +85,7 @@ pub(super) async fn lock_network(ctx: &Context, found: &Expanded) -> Locked {
 
 /// Ends the dependents of an instance that has ended. They are not locked, because the caller may have locked its group.
 pub(super) async fn end_dependents(ctx: &Context, id: InstanceId) -> Result<()> {
-    let ends = ctx.runtime.stranded(id).into_iter().map(|dependent| end(ctx, id, dependent));
+    let ends = ctx.runtime().stranded(id).into_iter().map(|dependent| end(ctx, id, dependent));
     join_all(ends).await.into_iter().collect()
 }
 
@@ -102,7 +103,7 @@ async fn end(ctx: &Context, provider: InstanceId, dependent: InstanceId) -> Resu
     let _ = fs::write(mark(ctx, dependent), "");
 
     // A killed monitor has left the NICs in the namespace.
-    match ctx.runtime.ended(provider) {
+    match ctx.runtime().ended(provider) {
         Some(_) => state::halt_in_time(ctx, dependent, GRACE).await,
         None => state::halt(ctx, dependent, Stop::Forced).await,
     }

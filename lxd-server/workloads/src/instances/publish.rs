@@ -15,6 +15,7 @@ use lxd_resources::images::{self, Alias, Upload};
 use lxd_resources::model::allowances::Allowance;
 use lxd_resources::model::errors::host_error;
 use lxd_resources::model::expand::{self, Expanded};
+use lxd_resources::model::host_parts::OnHost;
 use lxd_resources::model::projects::Place;
 use shared_api::config::{Map, machine};
 use shared_api::exports::Compression;
@@ -102,7 +103,7 @@ async fn pack(
     file: &Path,
     allowance: &Allowance,
 ) -> Result<()> {
-    let is_running = ctx.runtime.is_running(found.row.id);
+    let is_running = ctx.runtime().is_running(found.row.id);
     if is_running && snapshot.is_none() {
         return Err(Error::invalid("Cannot export a running instance as an image"));
     }

@@ -30,6 +30,7 @@ use lxd_resources::images::{self, Selector};
 use lxd_resources::model::delete_protection;
 use lxd_resources::model::errors::host_error;
 use lxd_resources::model::expand::{self, Expanded};
+use lxd_resources::model::host_parts::OnHost;
 use lxd_resources::model::locks::{data_lock, files_lock};
 use lxd_resources::model::names::instance_url;
 use lxd_resources::model::project_limits;
@@ -107,7 +108,7 @@ pub(super) async fn fetch_image(
 }
 
 fn check(ctx: &Context, found: &Expanded) -> Result<()> {
-    if ctx.runtime.is_running(found.row.id) {
+    if ctx.runtime().is_running(found.row.id) {
         return Err(Error::invalid("Instance must be stopped to be rebuilt"));
     }
     delete_protection::check(found, "rebuild it")
@@ -254,8 +255,8 @@ impl NewFiles {
 /// Adds the data of an application to the new files, and completes them.
 async fn complete(ctx: &Context, row: &Instance, draft: Draft) -> Result<()> {
     // An upload that is still running would be copied in part. The copy of a running instance is only a trial.
-    if !ctx.runtime.is_running(row.id) {
-        ctx.runtime.close_files(row.id).await;
+    if !ctx.runtime().is_running(row.id) {
+        ctx.runtime().close_files(row.id).await;
     }
 
     match application::keep_data(&directory(ctx, row), draft.files()).await {
@@ -300,7 +301,7 @@ impl Finish for RebuildInstance {
         // The temporary snapshot only exists until the files are replaced.
         if volumes::has_snapshot(&pool, volume, name) {
             // The file helpers of the instance would still use the old files.
-            ctx.runtime.close_files(self.instance).await;
+            ctx.runtime().close_files(self.instance).await;
             let limit = RootDisk::of(&found).limit();
             let replaced =
                 volumes::replace_volume(&pool, volume, name, limit, self.exchange, id.temporary());

@@ -15,6 +15,7 @@ use lxd_member::jobs::Job;
 use lxd_member::operations::Progress;
 use lxd_resources::model::delete_protection;
 use lxd_resources::model::expand::{self, Expanded};
+use lxd_resources::model::host_parts::OnHost;
 use lxd_resources::model::locks::data_lock;
 use lxd_resources::model::placement::Together;
 use lxd_resources::model::projects::Place;
@@ -142,7 +143,7 @@ impl Step {
     /// Returns an error if a program uses one of the new ports. The instances of the group may pass theirs on.
     async fn check_ports(&self, ctx: &Context) -> Result<()> {
         let group = ctx.db.read_local(|tx| Together::of(tx, &self.present)?.expand(tx)).await?;
-        let running = group.iter().filter(|instance| ctx.runtime.is_running(instance.row.id));
+        let running = group.iter().filter(|instance| ctx.runtime().is_running(instance.row.id));
         let held = Vec::from_iter(running.flat_map(|instance| listeners(&instance.devices)));
 
         let is_new = |listener: &&Listener| !held.iter().any(|other| other.overlaps(listener));

@@ -13,6 +13,7 @@ use lxd_member::error::{Error, Result};
 use lxd_member::jobs::Job;
 use lxd_resources::model::delete_protection;
 use lxd_resources::model::expand::Expanded;
+use lxd_resources::model::host_parts::OnHost;
 use lxd_resources::model::locks::{data_lock, files_lock};
 use lxd_resources::model::names::instance_url;
 use lxd_resources::model::projects::Place;
@@ -37,7 +38,7 @@ pub(super) async fn run(
 ) -> Result<()> {
     let id = named.id;
     let (locked, found) = lock_named(ctx, named).await?;
-    let was_running = ctx.runtime.is_running(id);
+    let was_running = ctx.runtime().is_running(id);
     check(ctx, who, &found, request).boxed().await?;
 
     let objects = [data_lock(id.volume()), files_lock(id)];
@@ -104,7 +105,7 @@ async fn check(
         let Expanded { row, config, devices, .. } = &changed;
         admission::check_on_host(ctx, row.kind, config, devices, &changes).await?;
     }
-    if !ctx.runtime.is_running(present.row.id) {
+    if !ctx.runtime().is_running(present.row.id) {
         return Ok(());
     }
 
@@ -114,7 +115,7 @@ async fn check(
 
 /// Returns whether a failed rebuild has stopped an instance, and has left it the same image.
 async fn is_merely_stopped(ctx: &Context, former: &Instance) -> bool {
-    if ctx.runtime.is_running(former.id) || ctx.jobs.is_unfinished(&files_lock(former.id)) {
+    if ctx.runtime().is_running(former.id) || ctx.jobs.is_unfinished(&files_lock(former.id)) {
         return false;
     }
 

@@ -21,6 +21,7 @@ use lxd_member::operations::Notes;
 use lxd_member::volume_names::instance_volume;
 use lxd_resources::model::delete_protection;
 use lxd_resources::model::expand;
+use lxd_resources::model::host_parts::OnHost;
 use lxd_resources::model::locks::{data_lock, files_lock};
 use lxd_resources::model::names::instance_url;
 use lxd_resources::model::placement::Together;
@@ -169,7 +170,7 @@ pub(super) async fn replace(
             return Err(Error::not_found("Instance not found"));
         }
         delete_protection::check(&found, "refresh it")?;
-        if ctx.runtime.is_running(id) {
+        if ctx.runtime().is_running(id) {
             let text = "Failed getting exclusive access to instance: Instance is running";
             return Err(Error::invalid(text));
         }
@@ -202,7 +203,7 @@ pub(super) async fn replace(
         new.check_disk(&pool, disk, quota).await?;
 
         // The helpers of the instance would still use the old files.
-        ctx.runtime.close_files(id).await;
+        ctx.runtime().close_files(id).await;
         new.activate(job, &pool).await?;
         for old in outdated {
             announce_deletion(ctx, who, copy, &old.name);

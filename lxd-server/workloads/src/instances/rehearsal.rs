@@ -11,6 +11,7 @@ use lxd_member::db::tables::ingresses;
 use lxd_member::error::{Error, Result};
 use lxd_resources::model::errors::host_error;
 use lxd_resources::model::expand::{self, Expanded};
+use lxd_resources::model::host_parts::OnHost;
 use lxd_resources::networks::ovn;
 use lxd_resources::pools::{mounted_pool, no_pool};
 use shared_api::config::instance::PARTLY_RESTORED;
@@ -55,10 +56,10 @@ impl<'a> Rehearsal<'a> {
 
         let all = Changes::of(&found.config, &found.devices);
         let config = machine::applicable(found.row.kind, &found.config);
-        ctx.runtime.check(&config, &found.devices, &all).await.map_err(Error::invalid)?;
+        ctx.runtime().check(&config, &found.devices, &all).await.map_err(Error::invalid)?;
 
         let resolved = parents::resolve(ctx, found.clone(), &all.devices).await?;
-        ctx.runtime.rehearse(&on_host(ctx, &resolved)?).map_err(host_error)
+        ctx.runtime().rehearse(&on_host(ctx, &resolved)?).map_err(host_error)
     }
 
     /// Names the settings of an instance that can prevent its start although [`Self::check`] has passed.
@@ -89,13 +90,13 @@ impl<'a> Rehearsal<'a> {
     /// Compares the proxies with those of other instances, because the kernel does not reserve the ports of NAT.
     async fn check_proxies(&mut self, found: &Expanded) -> Result<()> {
         let wanted = listeners(&found.devices);
-        if wanted.is_empty() || self.ctx.runtime.is_running(found.row.id) {
+        if wanted.is_empty() || self.ctx.runtime().is_running(found.row.id) {
             return Ok(());
         }
 
         if self.listeners.is_none() {
             let mut others = resume::stored(self.ctx).await;
-            others.retain(|other| self.ctx.runtime.is_running(other.row.id));
+            others.retain(|other| self.ctx.runtime().is_running(other.row.id));
             self.listeners =
                 Some(others.iter().flat_map(|instance| listeners(&instance.devices)).collect());
         }
@@ -120,7 +121,7 @@ pub async fn require_shared_paths(ctx: &Context, found: &Expanded) -> Result<()>
     }
 
     let keys = Map::new();
-    ctx.runtime.check(&keys, &disks, &Changes::of(&keys, &disks)).await.map_err(Error::invalid)
+    ctx.runtime().check(&keys, &disks, &Changes::of(&keys, &disks)).await.map_err(Error::invalid)
 }
 
 /// Returns an error if a proxy device of an instance needs a port of an ingress that this member serves.

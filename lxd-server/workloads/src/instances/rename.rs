@@ -16,6 +16,7 @@ use lxd_member::jobs::{Finish, Outcome};
 use lxd_member::volume_names::instance_volume;
 use lxd_resources::model::errors::host_error;
 use lxd_resources::model::expand;
+use lxd_resources::model::host_parts::OnHost;
 use lxd_resources::model::locks::{data_lock, name_lock};
 use lxd_resources::model::names::{check_new_name, instance_url};
 use lxd_resources::model::project_limits;
@@ -57,7 +58,7 @@ pub async fn rename(
         let project = &found.project;
         let names =
             [&*found.name, new.as_str()].map(|name| name_lock(&instance_volume(project, name)));
-        let restarts = restart == Restart::Allowed && ctx.runtime.is_running(id);
+        let restarts = restart == Restart::Allowed && ctx.runtime().is_running(id);
         if restarts {
             Box::pin(stop(&ctx, &who, &found)).await?;
         }
@@ -67,7 +68,7 @@ pub async fn rename(
             if present.row.name != found.name {
                 return Err(Error::conflict("The instance was renamed in the meantime"));
             }
-            if ctx.runtime.is_running(id) {
+            if ctx.runtime().is_running(id) {
                 return Err(Error::invalid("Renaming of running container not allowed"));
             }
             // An unfinished job refers to the volume by its present name.

@@ -7,6 +7,7 @@ use lxd_member::db::tables::warnings::Condition;
 use lxd_member::error::Result;
 use lxd_member::tasks::Task;
 use lxd_resources::model::errors::host_error;
+use lxd_resources::model::host_parts::OnHost;
 use lxd_resources::model::names::instance_url;
 use lxd_resources::model::problems;
 use shared_api::health::Code;
@@ -21,7 +22,7 @@ impl Task<Context> for Repair {
     async fn run(&mut self, ctx: &Context) -> Result<()> {
         let rules = shared::state(ctx).firewall.repair().await;
         let instances = repair_instances(ctx).await;
-        let advertisements = ctx.networks.restore_advertisements().await;
+        let advertisements = ctx.networks().restore_advertisements().await;
 
         let network = rules.and(advertisements).map_err(host_error);
         network.and(instances).inspect_err(|error| {
@@ -32,7 +33,7 @@ impl Task<Context> for Repair {
 
 /// Repairs the running instances. The failures become warnings.
 async fn repair_instances(ctx: &Context) -> Result<()> {
-    let unrepaired = ctx.runtime.repair().await;
+    let unrepaired = ctx.runtime().repair().await;
 
     let mut conditions = Vec::new();
     for (code, failures) in [

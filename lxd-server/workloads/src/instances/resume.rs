@@ -18,6 +18,7 @@ use lxd_member::history::Entry;
 use lxd_member::tasks::{LastRun, Task};
 use lxd_resources::model::errors::host_error;
 use lxd_resources::model::expand::{self, Expanded};
+use lxd_resources::model::host_parts::OnHost;
 use lxd_resources::model::locks::{instance_lock, place_lock};
 use lxd_resources::model::names::instance_url;
 use lxd_resources::model::{member, protect};
@@ -121,8 +122,9 @@ impl Task<Context> for GuardedStarts {
         let mut all = Vec::new();
         for instance in scope::own(ctx).await?.iter().map(|scope| &scope.instance) {
             let id = instance.row.id;
-            let is_due =
-                !ctx.runtime.is_running(id) && may_start(ctx, id) && !outages::is_retried(ctx, id);
+            let is_due = !ctx.runtime().is_running(id)
+                && may_start(ctx, id)
+                && !outages::is_retried(ctx, id);
             if is_due && state::is_active(ctx, id).await? {
                 all.push(instance.clone());
             }
@@ -136,7 +138,9 @@ impl Task<Context> for GuardedStarts {
 
 /// Returns whether a marked instance has been stopped by its guard or with its host, and not from inside.
 pub(super) fn is_interrupted(ctx: &Context, id: InstanceId) -> bool {
-    !ctx.runtime.is_running(id) && ctx.runtime.ended(id).is_none() && ctx.runtime.mark(id).is_some()
+    !ctx.runtime().is_running(id)
+        && ctx.runtime().ended(id).is_none()
+        && ctx.runtime().mark(id).is_some()
 }
 
 async fn is_evacuated(ctx: &Context) -> bool {
@@ -198,7 +202,7 @@ impl Task<Context> for LateStarts {
 
 /// Returns whether neither the lease nor a job prevents the start of an instance.
 fn may_start(ctx: &Context, id: InstanceId) -> bool {
-    ctx.runtime.mark(id).is_none_or(|mark| mark == Mark::Guarded && lease::is_held(ctx))
+    ctx.runtime().mark(id).is_none_or(|mark| mark == Mark::Guarded && lease::is_held(ctx))
         && !lease::is_held_back(ctx, id)
         && !ctx.jobs.is_locked(&instance_lock(id))
         && !ctx.jobs.is_unfinished(&place_lock(id))
@@ -235,10 +239,10 @@ pub async fn start_unattended(ctx: &Context, instance: &Expanded) -> bool {
         return true;
     };
 
-    match ctx.runtime.mark(id) {
+    match ctx.runtime().mark(id) {
         Some(Mark::Revoked) => {}
         // A client may have started the instance. If the record stays, the next daemon deletes it.
-        _ if ctx.runtime.is_running(id) => drop(outages::end(ctx, id)),
+        _ if ctx.runtime().is_running(id) => drop(outages::end(ctx, id)),
         // If this fails, the instance keeps its former record.
         Some(Mark::Guarded) if !lease::is_held(ctx) => drop(ctx.local.set_running(id, true).await),
         None if lease::is_held_back(ctx, id) => drop(ctx.local.set_running(id, true).await),
@@ -261,13 +265,13 @@ pub async fn start_unattended(ctx: &Context, instance: &Expanded) -> bool {
 async fn resume_one(ctx: &Context, instance: &Expanded) -> Result<bool> {
     let id = instance.row.id;
     let shutdown = instance::records(&ctx.dir, id).join(SHUTDOWN);
-    if shutdown.exists() && ctx.runtime.is_running(id) {
+    if shutdown.exists() && ctx.runtime().is_running(id) {
         // The end of the container would otherwise count as a shutdown from inside.
         tracing::warn!(instance = instance.row.name, "Completing an interrupted shutdown");
         let _locked = ctx.jobs.lock([instance_lock(id)]).await;
         stop_one(ctx, instance).await?;
     }
-    if ctx.runtime.is_running(id) {
+    if ctx.runtime().is_running(id) {
         watch::watch(ctx, id);
         // The daemon may have been killed before it had applied a change.
         let _locked = ctx.jobs.lock([instance_lock(id)]).await;
@@ -294,7 +298,7 @@ async fn resume_one(ctx: &Context, instance: &Expanded) -> Result<bool> {
     outages::load(ctx, id);
     let is_retried = outages::is_retried(ctx, id);
     // Only a container that has stopped while the host was up leaves this record.
-    if ctx.runtime.ended(id).is_some() && !is_retried {
+    if ctx.runtime().ended(id).is_some() && !is_retried {
         return watch::clean_up(ctx, id).await.and(Ok(false));
     }
     starts_with_host(ctx, instance).await
@@ -302,7 +306,7 @@ async fn resume_one(ctx: &Context, instance: &Expanded) -> Result<bool> {
 
 /// Returns whether a container has ended, or is about to end with the lease of the previous daemon.
 fn is_ending(ctx: &Context, id: InstanceId) -> bool {
-    !ctx.runtime.is_running(id) || ctx.runtime.mark(id).is_some() && !lease::is_held(ctx)
+    !ctx.runtime().is_running(id) || ctx.runtime().mark(id).is_some() && !lease::is_held(ctx)
 }
 
 /// Returns whether a stopped instance has to start after the boot of its host.
@@ -328,7 +332,7 @@ pub async fn stop_all(ctx: &Context, is_selected: impl Fn(InstanceId) -> bool) {
                 tracing::warn!(instance = name, "An instance is still running: {}", error.chain());
             }
             // The file helpers of the instance would keep the storage pool mounted.
-            ctx.runtime.close_files(instance.row.id).await;
+            ctx.runtime().close_files(instance.row.id).await;
         })
         .await;
     }
@@ -373,7 +377,7 @@ fn report(instance: &Expanded, error: &Error) {
 async fn stop_one(ctx: &Context, instance: &Expanded) -> Result<()> {
     let id = instance.row.id;
     let timeout = seconds(instance, setting::instance::BOOT_HOST_SHUTDOWN_TIMEOUT);
-    if !ctx.runtime.is_running(id) {
+    if !ctx.runtime().is_running(id) {
         return Ok(());
     }
     fs::write(instance::records(&ctx.dir, id).join(SHUTDOWN), "")
@@ -408,7 +412,7 @@ pub async fn remove_all(ctx: &Context) -> Result<()> {
             continue;
         };
         let _killing = ctx.jobs.lock([watch::kill_lock(id)]).await;
-        if ctx.runtime.is_running(id) {
+        if ctx.runtime().is_running(id) {
             state::halt(ctx, id, Stop::Forced).await?;
         }
         apply::remove_rules(ctx, id).await?;

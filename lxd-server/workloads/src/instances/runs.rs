@@ -9,6 +9,7 @@ use lxd_member::db::tables::instances::Instance;
 use lxd_member::db::tables::warnings::Condition;
 use lxd_member::error::{ErrorContext, Result};
 use lxd_member::tasks::WARNINGS;
+use lxd_resources::model::host_parts::OnHost;
 use lxd_resources::model::names::instance_url;
 use lxd_resources::pools;
 use shared_api::config::scheduled;
@@ -35,7 +36,7 @@ pub(super) fn of(ctx: &Context, row: &Instance) -> Vec<InstanceRun> {
 
 /// Returns whether the end of an instance is the result of a run. It is then no outage, even if it has failed.
 pub(super) fn has_result(ctx: &Context, row: &Instance) -> bool {
-    are_kept(ctx, row) && ctx.runtime.ended(row.id).is_some()
+    are_kept(ctx, row) && ctx.runtime().ended(row.id).is_some()
 }
 
 /// Records the run of a locked application that has just ended, whoever has started it.
@@ -45,7 +46,7 @@ pub(super) async fn record(ctx: &Context, row: &Instance, exit_code: i32) -> Res
     }
 
     // The run may have ended while the daemon was down.
-    let end = ctx.runtime.end_time(row.id).unwrap_or_else(clock::now);
+    let end = ctx.runtime().end_time(row.id).unwrap_or_else(clock::now);
     let start = ctx.local.last_used().await?.remove(&row.id);
     let started_at = start.and_then(|time| time.parse::<Timestamp>().ok()).unwrap_or(end);
     let seconds = end.duration_since(started_at).as_secs().try_into().unwrap_or_default();

@@ -8,6 +8,7 @@ use lxd_member::context::Context;
 use lxd_member::error::{Error, ErrorContext, Result};
 use lxd_member::operations::sockets::Socket;
 use lxd_resources::model::expand;
+use lxd_resources::model::host_parts::OnHost;
 use shared_api::operations::Operation;
 use tokio_util::sync::CancellationToken;
 
@@ -25,13 +26,13 @@ pub(super) async fn open(
     if !row.kind.needs_hypervisor() {
         return Err(Error::invalid("VGA console is only supported by virtual machines"));
     }
-    if !ctx.runtime.is_running(row.id) {
+    if !ctx.runtime().is_running(row.id) {
         return Err(Error::invalid("Instance is not running"));
     }
 
-    let access = ctx.runtime.access(row.id).context("open the console")?;
+    let access = ctx.runtime().access(row.id).context("open the console")?;
     access.open_screen(protocol).await.map_err(Error::invalid)?;
-    let ended = ctx.runtime.end(row.id).context("open the console")?;
+    let ended = ctx.runtime().end(row.id).context("open the console")?;
 
     let task = task("Showing console", project, name);
     let operations = ctx.operations.clone();

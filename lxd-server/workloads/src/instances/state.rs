@@ -19,6 +19,7 @@ use lxd_member::jobs::Object;
 use lxd_member::tasks::{GUARDING, WITHDRAWALS};
 use lxd_resources::model::errors::host_error;
 use lxd_resources::model::expand::{self, Expanded};
+use lxd_resources::model::host_parts::OnHost;
 use lxd_resources::model::locks::{files_lock, place_lock};
 use lxd_resources::model::names::instance_url;
 use shared_api::config::{Effective, setting, start_protection};
@@ -136,7 +137,7 @@ async fn change(ctx: &Context, who: &Caller, found: &Expanded, action: &Action) 
         autorestart::disarm(ctx, id);
     }
 
-    let is_killed = *action == Action::Stop(Stop::Forced) && ctx.runtime.is_running(id);
+    let is_killed = *action == Action::Stop(Stop::Forced) && ctx.runtime().is_running(id);
     let _killing = ctx.jobs.lock(is_killed.then(|| watch::kill_lock(id))).await;
     if is_killed {
         require_here(ctx, id, &found.row.project).await?;
@@ -153,12 +154,12 @@ async fn change(ctx: &Context, who: &Caller, found: &Expanded, action: &Action) 
     let is_clean = matches!(action, Action::Stop(Stop::Clean(_)) | Action::Restart(Stop::Clean(_)));
     let _stopping = ctx.jobs.lock(is_clean.then(|| clean_stop_lock(id))).await;
     let event = match action {
-        Action::Stop(_) if is_killed && !ctx.runtime.is_running(id) => {
+        Action::Stop(_) if is_killed && !ctx.runtime().is_running(id) => {
             ephemeral::end(ctx, id).await?;
             stay_stopped(ctx, id).await?;
             "instance-stopped"
         }
-        Action::Stop(_) if !ctx.runtime.is_running(id) && outages::cause(ctx, id).is_some() => {
+        Action::Stop(_) if !ctx.runtime().is_running(id) && outages::cause(ctx, id).is_some() => {
             stay_stopped(ctx, id).await?;
             "instance-stopped"
         }
@@ -178,7 +179,7 @@ async fn change(ctx: &Context, who: &Caller, found: &Expanded, action: &Action) 
         Action::Freeze => {
             let _excluded = pause::exclude(ctx, id).await;
             require_running(ctx, id, "The container isn't running")?;
-            if ctx.runtime.is_frozen(id) {
+            if ctx.runtime().is_frozen(id) {
                 return Err(Error::invalid("The container is already frozen"));
             }
             control(ctx, id, Control::Freeze).await?;
@@ -186,7 +187,7 @@ async fn change(ctx: &Context, who: &Caller, found: &Expanded, action: &Action) 
         }
         Action::Unfreeze => {
             require_running(ctx, id, "The container isn't running")?;
-            if !ctx.runtime.is_frozen(id) {
+            if !ctx.runtime().is_frozen(id) {
                 return Err(Error::invalid("The container is already running"));
             }
 
@@ -213,7 +214,7 @@ pub(crate) async fn stop_for_good(ctx: &Context, id: InstanceId) -> Result<()> {
     autorestart::disarm(ctx, id);
     stop_in_time(ctx, id).await?;
     // An open session of SFTP would write after the last round.
-    ctx.runtime.close_files(id).await;
+    ctx.runtime().close_files(id).await;
     stay_stopped(ctx, id).await
 }
 
@@ -233,17 +234,17 @@ const SHUTDOWN_WAIT: Duration = Duration::from_secs(300);
 
 /// Returns whether an instance is running or waits for a start, or was running when the host went down.
 pub async fn is_active(ctx: &Context, id: InstanceId) -> Result<bool> {
-    match ctx.runtime.is_running(id) {
+    match ctx.runtime().is_running(id) {
         true => Ok(true),
         false if outages::is_retried(ctx, id) => Ok(true),
-        false if ctx.runtime.ended(id) == Some(Ending::Stop) => Ok(false),
+        false if ctx.runtime().ended(id) == Some(Ending::Stop) => Ok(false),
         false => ctx.local.is_running(id).await,
     }
 }
 
 /// Starts an instance that the caller has locked, with its present configuration.
 pub async fn start(ctx: &Context, id: InstanceId) -> Result<()> {
-    if ctx.runtime.is_running(id) {
+    if ctx.runtime().is_running(id) {
         return Err(Error::because(Kind::Invalid, Reason::AlreadyRunning));
     }
     // Without a majority, this member may not know that the instance has moved.
@@ -285,7 +286,7 @@ pub async fn start(ctx: &Context, id: InstanceId) -> Result<()> {
     apply::grow_disk(ctx, &found).await;
     let (found, _volumes) = volumes::attach(ctx, found).await?;
     let on_host = tenancy::limited(ctx, &found).await?;
-    ctx.runtime.prepare(&on_host).await.map_err(host_error)?;
+    ctx.runtime().prepare(&on_host).await.map_err(host_error)?;
     application::forget_exit(&on_host.volume).await.context("remove the last exit code")?;
     health::forget(ctx, id);
 
@@ -294,11 +295,11 @@ pub async fn start(ctx: &Context, id: InstanceId) -> Result<()> {
     let started = async {
         apply::prepare_networks(ctx, &on_host, &devices).await?;
         let _network = provider::lock_network(ctx, &found).await;
-        ctx.runtime.start(&on_host).await.map_err(host_error)
+        ctx.runtime().start(&on_host).await.map_err(host_error)
     };
     if let Err(error) = started.await {
         // A container that could not be ended still needs its filters.
-        if !ctx.runtime.is_running(id) {
+        if !ctx.runtime().is_running(id) {
             apply::remove_rules(ctx, id).await?;
         }
         ctx.local.set_running(id, false).await?;
@@ -317,7 +318,7 @@ pub async fn start(ctx: &Context, id: InstanceId) -> Result<()> {
 /// when that ends. An instance whose dependencies are not ready is recorded as waiting.
 pub async fn admit_unattended(ctx: &Context, id: InstanceId) -> Result<bool> {
     let found = ctx.db.read_local(|tx| expand::by_id(tx, id)).await?;
-    if ctx.runtime.is_running(id) {
+    if ctx.runtime().is_running(id) {
         return Ok(true);
     }
     // The demotion has yet to learn that the instance ran.
@@ -355,7 +356,7 @@ pub(super) async fn stop(ctx: &Context, id: InstanceId, how: Stop) -> Result<()>
 
 /// Stops an instance that the caller has locked, if it runs, and kills it after a time limit, which may be zero.
 pub(super) async fn stop_or_kill(ctx: &Context, id: InstanceId, limit: Duration) -> Result<()> {
-    match ctx.runtime.is_running(id) {
+    match ctx.runtime().is_running(id) {
         false => Ok(()),
         true if limit.is_zero() => stop(ctx, id, Stop::Forced).await,
         true => record_stop(ctx, id, halt_in_time(ctx, id, limit)).await,
@@ -388,7 +389,7 @@ pub async fn stop_in_time(ctx: &Context, id: InstanceId) -> Result<()> {
 
 /// Like [`stop_in_time`], with this time for an instance that must not be killed.
 pub async fn stop_within(ctx: &Context, id: InstanceId, wait: Duration) -> Result<()> {
-    if !ctx.runtime.is_running(id) {
+    if !ctx.runtime().is_running(id) {
         return Ok(());
     }
 
@@ -401,7 +402,7 @@ pub async fn stop_within(ctx: &Context, id: InstanceId, wait: Duration) -> Resul
 
     let shut_down = async {
         match halt(ctx, id, Stop::Clean(Some(wait))).await {
-            Err(error) if ctx.runtime.is_running(id) => Err(error.prefix(format_args!(
+            Err(error) if ctx.runtime().is_running(id) => Err(error.prefix(format_args!(
                 "Instance \"{}\" has not shut down; stop it with \"lxc stop --force\", or set \"{}\" to have it \
                  killed after that many seconds",
                 row.name, key.name
@@ -416,7 +417,7 @@ pub async fn stop_within(ctx: &Context, id: InstanceId, wait: Duration) -> Resul
 pub(super) async fn halt_in_time(ctx: &Context, id: InstanceId, limit: Duration) -> Result<()> {
     // The instance is not admitted again between the two attempts.
     let _withdrawn = withdrawal::before_stop(ctx, &[id]).await;
-    if !ctx.runtime.is_running(id) {
+    if !ctx.runtime().is_running(id) {
         return Ok(());
     }
 
@@ -431,16 +432,16 @@ const HALT_INTERVAL: Duration = Duration::from_secs(3);
 
 /// Ends a container, after its running requests. All planned stops pass this function.
 pub(super) async fn halt(ctx: &Context, id: InstanceId, how: Stop) -> Result<()> {
-    let mut ended = ctx.runtime.end(id).map_err(control_error)?;
+    let mut ended = ctx.runtime().end(id).map_err(control_error)?;
     let _withdrawn = withdrawal::before_stop(ctx, &[id]).await;
     match how {
         // The container has ended while its requests were awaited.
-        _ if !ctx.runtime.is_running(id) => {}
+        _ if !ctx.runtime().is_running(id) => {}
         Stop::Forced => control(ctx, id, Control::Kill).await?,
         Stop::Clean(limit) => {
             Box::pin(life_cycle::before_stop(ctx, id, limit)).await;
             let _excluded = within(how, pause::exclude(ctx, id)).await?;
-            if ctx.runtime.is_frozen(id) {
+            if ctx.runtime().is_frozen(id) {
                 control(ctx, id, Control::Unfreeze).await?;
             }
             control(ctx, id, Control::Halt).await?;
@@ -451,7 +452,7 @@ pub(super) async fn halt(ctx: &Context, id: InstanceId, how: Stop) -> Result<()>
         loop {
             match timeout(HALT_INTERVAL, &mut ended).await {
                 Ok(ended) => return ended,
-                Err(_) => ctx.runtime.control(id, Control::HaltAgain).await?,
+                Err(_) => ctx.runtime().control(id, Control::HaltAgain).await?,
             }
         }
     };
@@ -467,5 +468,5 @@ async fn within<T>(how: Stop, step: impl Future<Output = T>) -> Result<T> {
 }
 
 fn require_running(ctx: &Context, id: InstanceId, otherwise: &str) -> Result<()> {
-    if ctx.runtime.is_running(id) { Ok(()) } else { Err(Error::invalid(otherwise)) }
+    if ctx.runtime().is_running(id) { Ok(()) } else { Err(Error::invalid(otherwise)) }
 }

@@ -12,6 +12,7 @@ use lxd_member::jobs::{Job, Undo};
 use lxd_member::operations::Progress;
 use lxd_resources::model::errors::host_error;
 use lxd_resources::model::expand::{self, Expanded};
+use lxd_resources::model::host_parts::OnHost;
 use serde::{Deserialize, Serialize};
 use shared_api::config::autorestart::Autorestart;
 use shared_api::config::dependencies::{self, Condition, Dependency};
@@ -146,8 +147,9 @@ pub async fn run_services(
         let open =
             open.min_by_key(|(_, trial)| trial.phase == Phase::Waiting).map(|(index, _)| index);
         let is_tested = |id| all.iter().any(|service| service.id == id);
-        let now =
-            Vec::from_iter(ctx.runtime.running(&is_tested).iter().map(|container| container.init));
+        let now = Vec::from_iter(
+            ctx.runtime().running(&is_tested).iter().map(|container| container.init),
+        );
         if open.is_some() || now != inits {
             settled = Instant::now();
             inits = now;
@@ -232,7 +234,7 @@ impl Run<'_> {
         self.phase = match health::of(ctx, id).map(|health| health.status) {
             Some(HealthStatus::Starting) => Phase::Starting,
             Some(HealthStatus::Unhealthy) => Phase::Unhealthy,
-            _ if ctx.runtime.is_running(id) => Phase::Ready,
+            _ if ctx.runtime().is_running(id) => Phase::Ready,
             _ => match exits::of(ctx, &self.found.row).await {
                 Some(0) if restart != Autorestart::Always => Phase::Completed,
                 code => Phase::Ended(code),

@@ -9,6 +9,7 @@ use base::id::InstanceId;
 use lxd_member::context::Context;
 use lxd_member::db::tables::instances::State;
 use lxd_resources::model::expand::{self, Expanded};
+use lxd_resources::model::host_parts::OnHost;
 
 /// Remembers the instances that should run and are not among the complete ones in `listed`.
 pub(super) async fn find(ctx: &Context, listed: &[Expanded]) {
@@ -48,7 +49,7 @@ async fn must_start(ctx: &Context, id: InstanceId) -> bool {
 
     one.row.node == ctx.node.id()
         && one.row.state == State::Ready
-        && !ctx.runtime.is_running(id)
+        && !ctx.runtime().is_running(id)
         && state::is_active(ctx, id).await.unwrap_or(false)
         && resume::starts_with_host(ctx, &one).await.unwrap_or(false)
 }

@@ -14,12 +14,13 @@ use lxd_member::error::Result;
 use lxd_member::history::Entry;
 use lxd_member::jobs::Object;
 use lxd_member::tasks::{GUARDED_STARTS, GUARDING, WITHDRAWALS};
+use lxd_resources::model::host_parts::OnHost;
 use lxd_resources::model::locks::instance_lock;
 use lxd_resources::model::names::instance_url;
 
 /// Watches a running container in the background. Dropping the runtime ends that, and the next daemon watches it again.
 pub(super) fn watch(ctx: &Context, id: InstanceId) {
-    let end = ctx.runtime.end(id);
+    let end = ctx.runtime().end(id);
     let ctx = ctx.clone();
     ctx.tasks.wake(GUARDING);
     tokio::spawn(async move {
@@ -42,7 +43,7 @@ pub(super) fn watch(ctx: &Context, id: InstanceId) {
 pub(super) async fn clean_up(ctx: &Context, id: InstanceId) -> Result<()> {
     // A job that stops, restarts or deletes the instance ends first.
     let locked = ctx.jobs.lock([instance_lock(id)]).await;
-    if ctx.stop.is_cancelled() || ctx.runtime.is_running(id) {
+    if ctx.stop.is_cancelled() || ctx.runtime().is_running(id) {
         return Ok(());
     }
     health::forget(ctx, id);
@@ -60,7 +61,7 @@ pub(super) async fn clean_up(ctx: &Context, id: InstanceId) -> Result<()> {
         }
 
         announce_end(ctx, &row);
-        if ctx.runtime.ended(id) == Some(Ending::Reboot) {
+        if ctx.runtime().ended(id) == Some(Ending::Reboot) {
             if !state::admit_unattended(ctx, id).await? {
                 return Ok(());
             }
@@ -123,9 +124,9 @@ fn announce_end(ctx: &Context, row: &Instance) {
 
 /// Returns the reason for the end of a container, unless it was shut down.
 fn crash(ctx: &Context, id: InstanceId) -> Option<String> {
-    match ctx.runtime.ended(id) {
+    match ctx.runtime().ended(id) {
         _ if ctx.jobs.is_locked(&kill_lock(id)) => None,
-        Some(_) => ctx.runtime.crash(id).map(|crash| crash.to_string()),
+        Some(_) => ctx.runtime().crash(id).map(|crash| crash.to_string()),
         None => Some("Its monitor process was killed".to_owned()),
     }
 }

@@ -14,6 +14,7 @@ use lxd_member::db::{Changes, Tx, quorum_wait};
 use lxd_member::error::Result;
 use lxd_member::tasks::{LastRun, Task, WITHDRAWALS};
 use lxd_resources::ingress::serving;
+use lxd_resources::model::host_parts::OnHost;
 use lxd_resources::model::{cache, expand};
 use lxd_resources::networks::dns;
 use shared_api::config::{Devices, dns_aliases};
@@ -89,7 +90,7 @@ pub(super) async fn before_stop(ctx: &Context, ids: &[InstanceId]) -> Stopping {
     let mut new = ids.clone();
     {
         let mut all = shared::state(ctx).stopping.lock();
-        new.retain(|id| !all.contains(id) && ctx.runtime.is_running(*id));
+        new.retain(|id| !all.contains(id) && ctx.runtime().is_running(*id));
         all.extend(&ids);
     }
     let stopping = Stopping { ctx: ctx.clone(), ids };
@@ -168,7 +169,7 @@ async fn record(ctx: &Context) -> Result<()> {
 /// Returns the reason to withdraw an instance. The `stored` one stays while its health is unknown, as after a restart of the
 /// daemon.
 async fn reason(ctx: &Context, id: InstanceId, stored: Option<Reason>) -> Option<Reason> {
-    if !ctx.runtime.is_running(id) {
+    if !ctx.runtime().is_running(id) {
         return Some(Reason::Stopped);
     }
     if shared::state(ctx).stopping.lock().contains(&id) {

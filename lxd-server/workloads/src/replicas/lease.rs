@@ -15,6 +15,7 @@ use lxd_member::error::{Error, ErrorContext, Result};
 use lxd_member::peers::lookup;
 use lxd_member::tasks::{GUARDED_STARTS, LastRun, Task};
 use lxd_resources::model::cache;
+use lxd_resources::model::host_parts::OnHost;
 use lxd_resources::networks::floating;
 use parking_lot::MutexGuard;
 use replicated_sqlite::leases::{LEASE, Lengths, Timing, Wanted};
@@ -61,7 +62,7 @@ pub struct Renewal {
 impl Renewal {
     /// Returns whether this member needs a lease.
     async fn is_needed(&mut self, ctx: &Context) -> bool {
-        let is_guarded = |id: &InstanceId| ctx.runtime.mark(*id) == Some(Mark::Guarded);
+        let is_guarded = |id: &InstanceId| ctx.runtime().mark(*id) == Some(Mark::Guarded);
         self.example = self.example.filter(is_guarded).or_else(|| guarded(ctx).pop());
 
         // Only a renewal ends the effect of `keep_running`.
@@ -155,7 +156,7 @@ pub fn members(tx: &mut Tx<'_>) -> Result<Vec<MemberId>> {
 pub async fn hold_back(ctx: &Context) -> Result<()> {
     if unconfirmed(ctx).is_none() {
         let own = scope::own(ctx).await?;
-        let stopped = own.iter().map(scope::Scope::id).filter(|id| !ctx.runtime.is_running(*id));
+        let stopped = own.iter().map(scope::Scope::id).filter(|id| !ctx.runtime().is_running(*id));
         let stopped = stopped.collect();
         unconfirmed(ctx).get_or_insert(stopped);
     }
@@ -170,7 +171,7 @@ pub fn is_held_back(ctx: &Context, id: InstanceId) -> bool {
 /// Returns an error unless an instance may start on this member now.
 pub async fn admit(ctx: &Context, id: InstanceId) -> Result<()> {
     hold_back(ctx).await?;
-    if ctx.runtime.mark(id).is_none() && is_held_back(ctx, id) {
+    if ctx.runtime().mark(id).is_none() && is_held_back(ctx, id) {
         let is_renewed = ctx.db.status().quorum && renew(ctx).await.is_ok();
         if !is_renewed {
             return Err(Error::unavailable(
@@ -179,7 +180,7 @@ pub async fn admit(ctx: &Context, id: InstanceId) -> Result<()> {
         }
     }
 
-    if ctx.runtime.mark(id) == Some(Mark::Guarded) {
+    if ctx.runtime().mark(id) == Some(Mark::Guarded) {
         match is_held(ctx) {
             // This replaces a guard that was killed.
             true => extend(ctx, Duration::ZERO).await?,
@@ -187,7 +188,7 @@ pub async fn admit(ctx: &Context, id: InstanceId) -> Result<()> {
         }
     }
 
-    match ctx.runtime.mark(id) {
+    match ctx.runtime().mark(id) {
         Some(Mark::Revoked) => {
             Err(Error::not_found("The instance has failed over to another member"))
         }
@@ -219,7 +220,7 @@ pub async fn keep_running(ctx: &Context) -> Result<()> {
 
 /// Returns the instances that end with the lease.
 pub fn guarded(ctx: &Context) -> Vec<InstanceId> {
-    let marks = ctx.runtime.marks().into_iter();
+    let marks = ctx.runtime().marks().into_iter();
     marks.filter_map(|(id, mark)| (mark == Mark::Guarded).then_some(id)).collect()
 }
 
@@ -232,11 +233,11 @@ fn taken_over(tx: &mut Tx<'_>, node: MemberId) -> Result<Vec<InstanceId>> {
 /// Ends instances and prevents their start, also one that is in progress.
 pub async fn revoke(ctx: &Context, ids: Vec<InstanceId>) -> Result<()> {
     for id in ids {
-        if ctx.runtime.mark(id) != Some(Mark::Revoked) || ctx.runtime.is_running(id) {
+        if ctx.runtime().mark(id) != Some(Mark::Revoked) || ctx.runtime().is_running(id) {
             let revoked =
-                timeout(timing(ctx).period, ctx.runtime.set_mark(id, Some(Mark::Revoked))).await;
+                timeout(timing(ctx).period, ctx.runtime().set_mark(id, Some(Mark::Revoked))).await;
             // A process that dies late must not cost the other instances their lease.
-            if ctx.runtime.mark(id) != Some(Mark::Revoked) {
+            if ctx.runtime().mark(id) != Some(Mark::Revoked) {
                 let revoked = revoked.unwrap_or_else(|late| Err(late.into()));
                 revoked.context("end an instance that has failed over")?;
             }
@@ -303,7 +304,7 @@ async fn set_end(ctx: &Context, choose: impl FnOnce(Duration) -> Duration) -> Re
         return Err(no_lease());
     }
 
-    ctx.runtime.set_lease(until).await.context("pass the lease to the guard")?;
+    ctx.runtime().set_lease(until).await.context("pass the lease to the guard")?;
 
     let was_held = is_held(ctx);
     let former = lease(ctx).until.replace(until);
@@ -330,9 +331,9 @@ async fn announce_end(ctx: &Context) {
     }
 
     tracing::warn!("The lease could not be renewed, so guarded instances are stopped");
-    let running = guarded(ctx).into_iter().filter(|id| ctx.runtime.is_running(*id));
+    let running = guarded(ctx).into_iter().filter(|id| ctx.runtime().is_running(*id));
     // The guard kills those that do not react.
-    futures::future::join_all(Vec::from_iter(running.map(|id| ctx.runtime.interrupt(id)))).await;
+    futures::future::join_all(Vec::from_iter(running.map(|id| ctx.runtime().interrupt(id)))).await;
 }
 
 fn timing(ctx: &Context) -> Timing {

@@ -16,6 +16,7 @@ use lxd_member::db::tables::replicas::{self, Replica};
 use lxd_member::error::{Error, Kind, Result};
 use lxd_member::peers::lookup::{self, OtherMember};
 use lxd_member::tasks::Task;
+use lxd_resources::model::host_parts::OnHost;
 use parking_lot::MutexGuard;
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
@@ -101,7 +102,7 @@ impl Task<Context> for Rounds {
 
         for (scopes, holder) in reachable(ctx, &scopes).await? {
             let state = self.states.entry((scopes[0].id(), holder.id)).or_default();
-            let is_revoked = |scope: &&Scope| ctx.runtime.mark(scope.id()) == Some(Mark::Revoked);
+            let is_revoked = |scope: &&Scope| ctx.runtime().mark(scope.id()) == Some(Mark::Revoked);
             if state.is_due(ctx, &scopes, holder.id) && !scopes.iter().any(is_revoked) {
                 let round = run_regular(ctx.clone(), Route::new(&scopes, holder));
                 state.running = Some(tokio::spawn(round.boxed()));

@@ -26,6 +26,7 @@ use lxd_member::error::{Error, Kind, Result};
 use lxd_member::jobs::{Finish, Job, Outcome};
 use lxd_resources::model::errors::host_error;
 use lxd_resources::model::expand::Expanded;
+use lxd_resources::model::host_parts::OnHost;
 use lxd_resources::model::project_limits;
 use lxd_resources::model::root_disk::RootDisk;
 use lxd_resources::pools::{mounted_pool, no_pool};
@@ -235,7 +236,7 @@ impl Finish for ReplaceCopies {
                 return Ok(outcome);
             }
             // The file helpers of the instance would still use the old files.
-            ctx.runtime.close_files(*id).await;
+            ctx.runtime().close_files(*id).await;
         }
 
         for Received { files, .. } in &self.volumes {
@@ -284,7 +285,7 @@ pub(super) async fn require_still(ctx: &Context, volume: &Volume) -> Result<()> 
     }
     let mut users = vec![volume.id.instance()];
     users.extend(crate::volumes::local_users(ctx, volume.id, "replace").await?);
-    if users.iter().any(|id| ctx.runtime.is_running(*id)) {
+    if users.iter().any(|id| ctx.runtime().is_running(*id)) {
         return Err(Error::invalid(format_args!(
             "An instance runs on the copy \"{}\"",
             volume.name

@@ -19,6 +19,7 @@ use lxd_member::db::tables::sites::{self, Phase, Record};
 use lxd_member::db::tables::volumes::{self as volume_table, Volume};
 use lxd_member::error::{Error, ErrorContext, Kind, Result};
 use lxd_member::peers::lookup;
+use lxd_resources::model::host_parts::OnHost;
 use lxd_resources::model::locks::{instance_lock, instance_locks};
 use lxd_resources::model::names::is_of_restore_test;
 use serde::{Deserialize, Serialize};
@@ -118,7 +119,7 @@ pub(super) async fn start(ctx: &Context, project: &str) -> Result<()> {
     let _locked = ctx.jobs.lock(instance_locks(&ids)).await;
     let mut due = ctx.db.read(wanted).await?;
     due.retain(|id| ids.contains(id));
-    let stopped = Vec::from_iter(due.iter().copied().filter(|id| !ctx.runtime.is_running(*id)));
+    let stopped = Vec::from_iter(due.iter().copied().filter(|id| !ctx.runtime().is_running(*id)));
     reached("promotion: starting");
 
     // The daemon keeps trying after a failed start.

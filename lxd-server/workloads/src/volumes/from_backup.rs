@@ -14,6 +14,7 @@ use lxd_member::context::Context;
 use lxd_member::db::tables::volumes::Volume;
 use lxd_member::error::{Error, Result};
 use lxd_member::jobs::Job;
+use lxd_resources::model::host_parts::OnHost;
 use lxd_resources::model::placement::Together;
 use lxd_resources::model::volume_users::users_of;
 use shared_api::volumes::{self, ISO, is_disk};
@@ -107,7 +108,7 @@ pub(crate) async fn require_only_user(
     let (group, users) = read.await?;
 
     let mut others = users.iter().filter_map(|user| user.instance).filter(|id| *id != instance);
-    if group.carrier(&users).is_none() || others.any(|id| ctx.runtime.is_running(id)) {
+    if group.carrier(&users).is_none() || others.any(|id| ctx.runtime().is_running(id)) {
         let name = &volume.name;
         return Err(Error::conflict(format_args!("Other instances use the volume \"{name}\"")));
     }

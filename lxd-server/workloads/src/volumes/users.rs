@@ -13,6 +13,7 @@ use lxd_member::db::tables::volumes::{self as table, Volume};
 use lxd_member::error::{Error, Result};
 use lxd_member::jobs::Locked;
 use lxd_resources::model::expand::Expanded;
+use lxd_resources::model::host_parts::OnHost;
 use lxd_resources::model::locks::volume_lock;
 use lxd_resources::model::placement::Together;
 use lxd_resources::model::volume_users::{find, has_other_users, namesakes, users_of};
@@ -107,14 +108,14 @@ pub(super) fn require_unused(tx: &mut Tx<'_>, id: VolumeId) -> Result<()> {
 /// Returns an error if running instances use a volume. They would keep the files that `action` replaces.
 pub(super) async fn require_stopped_users(ctx: &Context, id: VolumeId, action: &str) -> Result<()> {
     let users = local_users(ctx, id, action).await?;
-    if users.iter().any(|user| ctx.runtime.is_running(*user)) {
+    if users.iter().any(|user| ctx.runtime().is_running(*user)) {
         return Err(Error::invalid(format_args!(
             "Cannot {action} custom volume used by running instances"
         )));
     }
     // The sessions of `lxc file` would keep them too, as would the idle helper of a former user.
     for user in users.into_iter().chain([id.instance()]) {
-        ctx.runtime.close_files(user).await;
+        ctx.runtime().close_files(user).await;
     }
     Ok(())
 }

@@ -9,6 +9,7 @@ use lxd_member::error::{Error, Result};
 use lxd_member::jobs::{Job, Object, Undo};
 use lxd_member::peers::NewAddress;
 use lxd_member::tasks::{self, Task};
+use lxd_resources::model::host_parts::OnHost;
 use lxd_resources::model::member;
 use lxd_resources::networks::{host_names, zones};
 use serde::{Deserialize, Serialize};
@@ -249,7 +250,7 @@ async fn bind_dns(ctx: &Context, text: Option<&String>) -> Result<()> {
         let ctx = own.clone();
         async move { zones::readable_by(&ctx, &zone, client).await }
     };
-    ctx.dns.listen(address, find).await.map_err(|error| {
+    ctx.dns().listen(address, find).await.map_err(|error| {
         let text = text.map_or("", String::as_str);
         Error::invalid(error).prefix(format_args!("Cannot listen on DNS socket {text:?}"))
     })

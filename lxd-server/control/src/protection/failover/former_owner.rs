@@ -20,6 +20,7 @@ use lxd_member::peers::lookup;
 use lxd_member::tasks::Task;
 use lxd_resources::model::cache;
 use lxd_resources::model::expand;
+use lxd_resources::model::host_parts::OnHost;
 use lxd_resources::model::locks::{data_lock, instance_lock, name_lock, volume_lock};
 use lxd_resources::model::root_disk::RootDisk;
 use lxd_resources::pools;
@@ -157,7 +158,7 @@ async fn salvage(ctx: &Context, failover: Failover, group: &[InstanceId]) -> Res
     let data = Vec::from_iter(data);
 
     let steps = async |_: &mut Job| {
-        ctx.runtime.close_files(id).await;
+        ctx.runtime().close_files(id).await;
         // The root volume is the last. Its snapshot stands for those of the others, even if it has no newer data.
         let mut newer_data = None;
         for volume in failover.remains.iter().rev() {

@@ -14,6 +14,7 @@ use lxd_member::db::{Changes, Tx, new_id};
 use lxd_member::error::{Error, ErrorContext, Result};
 use lxd_member::jobs::{Locked, Object};
 use lxd_member::tasks::{GUARDED_STARTS, LastRun, Task};
+use lxd_resources::model::host_parts::OnHost;
 use lxd_resources::model::locks::instance_lock;
 use lxd_workloads::instances::{self as app_instances, state};
 use lxd_workloads::replicas::scope::{self, Scope};
@@ -142,7 +143,7 @@ pub(crate) async fn revoke(
 }
 
 pub(crate) async fn set_mark(ctx: &Context, id: InstanceId, mark: Option<Mark>) -> Result<()> {
-    ctx.runtime.set_mark(id, mark).await.context("change the guard of an instance")
+    ctx.runtime().set_mark(id, mark).await.context("change the guard of an instance")
 }
 
 /// Corrects the marks and the reports of all instances of this member.
@@ -153,7 +154,7 @@ async fn reconcile(ctx: &Context) -> Result<()> {
     }
 
     let scopes = scope::own(ctx).await?;
-    let marks = ctx.runtime.marks();
+    let marks = ctx.runtime().marks();
     let mut changes = Vec::new();
     for scope in scopes.iter() {
         changes.extend(change(ctx, scope, marks.get(&scope.id()).copied()).await?);
@@ -205,7 +206,7 @@ async fn report(ctx: &Context, changes: &[Change]) -> Result<()> {
     }
 
     for Change { id, .. } in guarded {
-        if ctx.runtime.mark(*id) != Some(Mark::Revoked) {
+        if ctx.runtime().mark(*id) != Some(Mark::Revoked) {
             set_mark(ctx, *id, Some(Mark::Guarded)).await?;
         }
     }
@@ -234,7 +235,7 @@ async fn release_unused(ctx: &Context, id: InstanceId) -> Result<()> {
     }
 
     let _locked = ctx.jobs.lock([instance_lock(id)]).await;
-    let is_guarded = ctx.runtime.mark(id) == Some(Mark::Guarded);
+    let is_guarded = ctx.runtime().mark(id) == Some(Mark::Guarded);
     let released = ctx.db.write_idempotent(|tx| {
         // The instance may just have been taken over by this member.
         let is_needed = is_guarded

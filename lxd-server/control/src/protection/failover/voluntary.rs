@@ -15,6 +15,7 @@ use lxd_member::context::Context;
 use lxd_member::db::new_id;
 use lxd_member::error::{Error, ErrorContext, Result};
 use lxd_member::tasks::{GUARDING, Task};
+use lxd_resources::model::host_parts::OnHost;
 use lxd_resources::model::locks::instance_lock;
 use lxd_workloads::instances::{dependencies, state};
 use lxd_workloads::replicas::scope::{self, Scope};
@@ -159,10 +160,10 @@ async fn shut_down(ctx: &Context, id: InstanceId, version: i64) -> Result<()> {
     let _locked = ctx.jobs.lock([instance_lock(id)]).await;
     let is_running = state::is_active(ctx, id).await?;
     let shutdown = async {
-        ctx.runtime.interrupt(id).await?;
-        ctx.runtime.end(id)?.await
+        ctx.runtime().interrupt(id).await?;
+        ctx.runtime().end(id)?.await
     };
-    if ctx.runtime.is_running(id) {
+    if ctx.runtime().is_running(id) {
         // The mark kills a container that does not react.
         let _ = timeout(state::STOP_TIMEOUT, shutdown).await;
     }

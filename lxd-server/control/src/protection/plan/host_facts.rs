@@ -13,6 +13,7 @@ use lxd_member::db::tables::replicas::{self, Replica};
 use lxd_member::db::tables::scope::name_of;
 use lxd_member::error::{Error, Result};
 use lxd_member::peers::lookup;
+use lxd_resources::model::host_parts::OnHost;
 use lxd_resources::model::locks::instance_lock;
 use lxd_resources::model::names::network_url;
 use lxd_resources::model::{isos, problems};
@@ -170,7 +171,7 @@ async fn read(ctx: &Context, ids: &[InstanceId]) -> Result<Vec<Scope>> {
 /// Examines an instance of this member.
 async fn as_owner(ctx: &Context, rehearsal: &mut Rehearsal<'_>, scope: &Scope) -> Result<Owned> {
     let id = scope.id();
-    let usage = ctx.runtime.statistics(id).unwrap_or_default().memory;
+    let usage = ctx.runtime().statistics(id).unwrap_or_default().memory;
     let memory = NEEDED_MEMORY.iter().filter_map(|kind| usage.get(*kind)).sum();
 
     let is_active = state::is_active(ctx, id).await?;

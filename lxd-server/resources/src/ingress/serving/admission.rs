@@ -2,6 +2,7 @@
 
 use super::requests::{Request, ask};
 use crate::model::errors::host_error;
+use crate::model::host_parts::OnHost;
 use crate::model::member;
 use crate::networks::floating::{self, Floating};
 use crate::networks::listeners::check_listeners;
@@ -135,7 +136,7 @@ impl Sockets {
 /// Examines this host for an ingress that does not float.
 pub(super) async fn inspect(ctx: &Context, sockets: &Sockets) -> Result<Inspection> {
     member::reject_witness(ctx).await?;
-    if !ctx.runtime.has_real_instances() {
+    if !ctx.runtime().has_real_instances() {
         return Ok(Inspection { has_address: false, obstacle: None });
     }
 

@@ -3,6 +3,7 @@
 use super::plan::{PlannedRoute, Standing};
 use super::shared::{self, Served};
 use crate::model::errors::host_error;
+use crate::model::host_parts::OnHost;
 use crate::model::{cache, member};
 use crate::networks::floating;
 use host::haproxy::Statistics;
@@ -65,7 +66,7 @@ pub async fn obstacles(ctx: &Context) -> Result<Vec<(String, Obstacle)>> {
         if may_float_here || ingress.node == Some(ctx.node.id()) {
             let sockets =
                 ingress.settings().ports().map(|port| SocketAddr::new(ingress.address, port));
-            let obstacle = ctx.networks.obstacle_of_ingress(&ingress.name, &sockets).await;
+            let obstacle = ctx.networks().obstacle_of_ingress(&ingress.name, &sockets).await;
             found.extend(obstacle.map(|obstacle| (ingress.name.clone(), obstacle)));
         }
     }

@@ -3,6 +3,7 @@
 use super::plan::{Plan, Planner, Withdrawals};
 use super::shared::{self, Served};
 use crate::model::errors::host_error;
+use crate::model::host_parts::OnHost;
 use crate::networks::floating;
 use futures::FutureExt;
 use futures::future::join_all;
@@ -72,7 +73,7 @@ impl Task<Context> for Proxies {
 
 /// Stops the proxies and deletes the rules, because the host shuts down. A failure is logged.
 pub async fn stop(ctx: &Context) {
-    if !ctx.runtime.has_real_instances() {
+    if !ctx.runtime().has_real_instances() {
         return;
     }
 
@@ -95,7 +96,7 @@ impl Follower {
         if ctx.stop.is_cancelled() {
             return Ok(());
         }
-        if !ctx.runtime.has_real_instances() {
+        if !ctx.runtime().has_real_instances() {
             let served = |plan: &Arc<Plan>| {
                 Arc::new(Served {
                     plan: plan.clone(),

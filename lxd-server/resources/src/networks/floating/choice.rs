@@ -2,6 +2,7 @@
 
 use super::{Floating, Service, ingresses, targets};
 use crate::model::errors::host_error;
+use crate::model::host_parts::OnHost;
 use crate::model::{member, problems};
 use crate::networks::{scoped, shared};
 use base::id::MemberId;
@@ -189,7 +190,7 @@ async fn examine(ctx: &Context, floating: &Floating, probes: bool) -> Result<Fin
     if let Service::Network { network, .. } = &floating.service
         && let Some(problem) = problems::of(ctx).of_object(&scoped::url(network))
     {
-        finding = match ctx.networks.has_rules_for(network, floating.address).await {
+        finding = match ctx.networks().has_rules_for(network, floating.address).await {
             true => Finding::LastResort,
             false => Finding::Unsuitable(format!("The firewall rules are missing: {problem}")),
         };

@@ -6,6 +6,7 @@ use super::{Floating, Service, ingresses, status};
 use crate::everywhere::reconcile::start;
 use crate::model::cache;
 use crate::model::errors::host_error;
+use crate::model::host_parts::OnHost;
 use crate::networks::Networks;
 use base::failpoint::reached;
 use base::id::MemberId;
@@ -229,7 +230,7 @@ async fn update_rules(ctx: &Context, floating: &Floating) -> Result<()> {
     let network = ctx.db.read_local(|tx| NETWORKS.by_name(tx, name)).await?;
     let Some(network) = network else { return Ok(()) };
     match start::<Networks>(ctx, &network).boxed().await {
-        Err(error) if !ctx.networks.has_rules_for(name, floating.address).await => Err(error),
+        Err(error) if !ctx.networks().has_rules_for(name, floating.address).await => Err(error),
         _ => Ok(()),
     }
 }

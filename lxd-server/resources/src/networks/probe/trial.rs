@@ -6,6 +6,7 @@ use super::wire::Request;
 use super::{Members, absent, findings, list, measure, measured_members, steps};
 use crate::everywhere::kind::HostObject;
 use crate::model::errors::host_error;
+use crate::model::host_parts::OnHost;
 use crate::networks::member_keys;
 use host::network::probe::End;
 use host::network::{self, Encryption};
@@ -49,7 +50,7 @@ pub(super) async fn ends(
     own: Option<IpAddr>,
 ) -> Result<BTreeMap<String, End>> {
     check_host(ctx, network).await?;
-    if let Some(obstacle) = ctx.networks.obstacle_of_link(port(network)).await {
+    if let Some(obstacle) = ctx.networks().obstacle_of_link(port(network)).await {
         return Err(Error::conflict(obstacle));
     }
 

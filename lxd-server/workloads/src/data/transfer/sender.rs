@@ -18,6 +18,7 @@ use lxd_member::peers::bandwidth::{self, Data};
 use lxd_member::peers::lookup::{self, OtherMember};
 use lxd_member::peers::streams;
 use lxd_resources::model::errors::host_error;
+use lxd_resources::model::host_parts::OnHost;
 use lxd_resources::model::locks::{data_lock, instance_lock, volume_lock};
 use tokio::io::AsyncReadExt;
 
@@ -47,7 +48,7 @@ pub async fn send_data(ctx: &Context, id: VolumeId, request: DataRequest) -> Res
             if found.is_some_and(|row| row.project != request.project) {
                 return Err(Error::not_found("Instance not found"));
             }
-            if live && ctx.runtime.is_running(id.instance()) {
+            if live && ctx.runtime().is_running(id.instance()) {
                 return Err(no_live_migration(kind));
             }
             Some(locked)

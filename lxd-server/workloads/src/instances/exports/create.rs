@@ -19,6 +19,7 @@ use lxd_member::jobs::Job;
 use lxd_member::operations::{Notes, Progress};
 use lxd_resources::model::errors::host_error;
 use lxd_resources::model::expand::{self, Expanded};
+use lxd_resources::model::host_parts::OnHost;
 use lxd_resources::model::locks::{data_lock, volume_lock};
 use lxd_resources::model::placement::Together;
 use lxd_resources::model::{links, projects};
@@ -133,7 +134,7 @@ impl Order {
         let disks = self.choose(ctx, progress, found).await?;
 
         let mut objects = Vec::from_iter(disks.iter().map(|disk| volume_lock(disk.volume.id)));
-        objects.extend(ctx.runtime.is_running(id).then(|| data_lock(id.volume())));
+        objects.extend(ctx.runtime().is_running(id).then(|| data_lock(id.volume())));
         let source = LocalVolume::instance(id, &found.row.project, &found.row.name);
         let mut all = vec![Reading { source, pool, parts: parts(&index.snapshots, None) }];
 

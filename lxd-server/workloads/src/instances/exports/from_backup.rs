@@ -33,6 +33,7 @@ use lxd_member::operations::Progress;
 use lxd_member::volume_names::instance_volume;
 use lxd_resources::model::delete_protection;
 use lxd_resources::model::expand::{self, Expanded};
+use lxd_resources::model::host_parts::OnHost;
 use lxd_resources::model::locks::{data_lock, files_lock, instance_lock, volume_lock};
 use lxd_resources::model::names::instance_url;
 use lxd_resources::model::policy::Policy;
@@ -158,7 +159,7 @@ pub async fn replace(
     let restarted = ctx.jobs.run(ctx, "Restoring instance", [instance_lock(id)], async |outer| {
         let found = require_place(ctx, named).await?;
         check_replaceable(&found)?;
-        if ctx.runtime.is_running(id) {
+        if ctx.runtime().is_running(id) {
             start_protection::check_restart(&found.config).map_err(Error::invalid)?;
         }
         let (_, disk) = ctx.db.read(check).await?;
@@ -174,13 +175,13 @@ pub async fn replace(
             }
             progress.check_cancelled()?;
             let was_running = match found.row.node == node {
-                true => ctx.runtime.is_running(id),
+                true => ctx.runtime().is_running(id),
                 false => lost::take(ctx, named).await?,
             };
             if was_running {
                 outer.undo(&StartMoved(id)).await?;
             }
-            if ctx.runtime.is_running(id) {
+            if ctx.runtime().is_running(id) {
                 state::stop(ctx, id, Stop::Forced).await?;
             }
             let action = ReplaceInstance {
@@ -323,7 +324,7 @@ impl Finish for ReplaceInstance {
             return Ok(outcome);
         }
         // The file helpers of the instance would still use the old files.
-        ctx.runtime.close_files(id).await;
+        ctx.runtime().close_files(id).await;
         for (number, volume) in self.volumes.into_iter().enumerate() {
             match Box::pin(volume.finish(ctx)).await? {
                 Outcome::Complete => reached("restore: replaced"),
@@ -379,7 +380,7 @@ impl Undo for DeleteTested {
         let deleted = ctx.jobs.run(ctx, "Ending restore test", [instance_lock(id)], async |_| {
             let row = ctx.db.read(|tx| instances::by_id(tx, id)).await?;
             let Some(row) = row.filter(|row| row.node == ctx.node.id()) else { return Ok(()) };
-            if ctx.runtime.is_running(id) {
+            if ctx.runtime().is_running(id) {
                 state::stop(ctx, id, Stop::Forced).await?;
             }
             delete::delete_locked(ctx, &row).await?;

@@ -13,6 +13,7 @@ use lxd_member::error::{Error, Result};
 use lxd_member::peers::lookup;
 use lxd_member::volume_names::instance_volume;
 use lxd_resources::model::expand;
+use lxd_resources::model::host_parts::OnHost;
 use lxd_resources::pools;
 use serde::{Deserialize, Serialize};
 use shared_api::paths;
@@ -51,10 +52,10 @@ pub async fn hand_over(ctx: &Context, request: Handover) -> Result<bool> {
     }
 
     let should_run = ctx.local.is_running(id).await?;
-    if ctx.runtime.is_running(id) {
+    if ctx.runtime().is_running(id) {
         state::stop(ctx, id, Stop::Forced).await?;
     }
-    ctx.runtime.close_files(id).await;
+    ctx.runtime().close_files(id).await;
 
     let former = ctx.node.id();
     ctx.db.write_idempotent(|tx| change_owner(tx, id, former, node)).await?;

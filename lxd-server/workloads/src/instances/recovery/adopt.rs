@@ -18,6 +18,7 @@ use lxd_member::db::tables::{places, projects};
 use lxd_member::error::{self, Error, Result};
 use lxd_member::history::Entry;
 use lxd_resources::model::errors::host_error;
+use lxd_resources::model::host_parts::OnHost;
 use lxd_resources::model::locks::instance_lock;
 use lxd_resources::model::names::instance_url;
 use lxd_resources::pools;
@@ -171,7 +172,7 @@ async fn insert(ctx: &Context, survey: &Survey, unknown: &Unknown) -> Result<Opt
         }
     });
     let Some(id) = written.await?.filter(|_| unknown.owner.is_none()) else { return Ok(None) };
-    let is_running = ctx.runtime.is_running(id);
+    let is_running = ctx.runtime().is_running(id);
     ctx.local.set_running(id, is_running).await?;
     if is_running {
         watch::watch(ctx, id);

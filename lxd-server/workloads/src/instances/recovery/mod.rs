@@ -27,6 +27,7 @@ use lxd_member::db::tables::instances::Instance;
 use lxd_member::db::tables::volumes::Kind;
 use lxd_member::error::{Error, Result};
 use lxd_member::jobs::Object;
+use lxd_resources::model::host_parts::OnHost;
 use lxd_resources::model::locks::{data_lock, instance_lock, name_lock, volume_lock};
 use lxd_resources::pools::{all_on_host, find_on_host};
 use serde::{Deserialize, Serialize};
@@ -137,7 +138,7 @@ pub(super) async fn require_no_successor(ctx: &Context, row: &Instance) -> Resul
 /// Returns whether the description in the volume of an instance is that of another one, which runs from it.
 fn has_successor(ctx: &Context, id: VolumeId, volume: &Path, description: &Description) -> bool {
     description.id.filter(|other| *other != id).is_some_and(|other| {
-        ctx.runtime
+        ctx.runtime()
             .running(&|id| id == other.instance())
             .iter()
             .any(|container| container.volume == volume)

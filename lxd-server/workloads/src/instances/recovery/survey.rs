@@ -15,6 +15,7 @@ use lxd_member::db::tables::volumes::{self, Kind};
 use lxd_member::error::Result;
 use lxd_member::jobs::Locked;
 use lxd_resources::model::errors::host_error;
+use lxd_resources::model::host_parts::OnHost;
 use lxd_resources::model::locks::name_lock;
 use lxd_resources::model::projects;
 use shared_api::instances::InstanceKind;
@@ -93,7 +94,7 @@ async fn compare(ctx: &Context, all: &[Pool]) -> Result<Survey> {
     let places = ctx.db.read_local(|tx| places::on_member(tx, node)).await?;
     let remains = ctx.db.read_local(|tx| awaiting_delivery(tx, node)).await?;
     let ids = HashSet::<VolumeId>::from_iter(places.iter().map(|place| place.id));
-    let containers = ctx.runtime.running(&|id| !ids.contains(&id.volume()));
+    let containers = ctx.runtime().running(&|id| !ids.contains(&id.volume()));
     let mut survey = Survey { containers, ..Survey::default() };
     for pool in all {
         let found = match pools::problem(ctx, pool) {
@@ -112,7 +113,7 @@ async fn compare(ctx: &Context, all: &[Pool]) -> Result<Survey> {
 
     // A container can run under the id of an instance that had another name or pool.
     let is_any_unknown = !survey.unknown.is_empty();
-    let running = ctx.runtime.running(&|_| is_any_unknown);
+    let running = ctx.runtime().running(&|_| is_any_unknown);
     for unknown in &mut survey.unknown {
         let path = unknown.path();
         let volume = &unknown.found.volume;
@@ -196,7 +197,7 @@ impl Survey {
             };
             self.unknown.push(unknown);
         }
-        let is_stopped = |id: &InstanceId| !ctx.runtime.is_running(*id);
+        let is_stopped = |id: &InstanceId| !ctx.runtime().is_running(*id);
         self.without_data
             .extend(places.values().map(|place| place.id.instance()).filter(is_stopped));
     }

@@ -17,6 +17,7 @@ use lxd_member::error::{Error, Result};
 use lxd_member::jobs::Job;
 use lxd_member::operations::Notes;
 use lxd_resources::model::expand::{self, Expanded};
+use lxd_resources::model::host_parts::OnHost;
 use lxd_resources::model::locks::{data_lock, instance_locks, place_lock, volume_lock};
 use lxd_resources::model::placement::Together;
 use shared_api::paths;
@@ -209,7 +210,7 @@ impl<'a> Convoy<'a> {
         let active =
             Vec::from_iter(legs.iter().filter(|leg| leg.new.is_active).map(|leg| leg.instance));
         for &id in active.iter().rev() {
-            if ctx.runtime.is_running(id) && !ctx.local.is_running(id).await? {
+            if ctx.runtime().is_running(id) && !ctx.local.is_running(id).await? {
                 // The record is left from an interrupted stop. The undo would take it for a stop by this move.
                 ctx.local.set_running(id, true).await?;
             }

@@ -15,6 +15,7 @@ use lxd_member::error::Result;
 use lxd_member::jobs::{Job, Undo};
 use lxd_member::operations::Progress;
 use lxd_member::volume_names::instance_volume;
+use lxd_resources::model::host_parts::OnHost;
 use serde::{Deserialize, Serialize};
 
 /// The data of a moving instance at one of its two places, which is on this host.
@@ -59,7 +60,7 @@ impl OldPlace for MovingData {
         let to = Place { node, pool: &new.pool, project, name: &new.name };
         ctx.db.write_idempotent(|tx| moves::begin(tx, self.id, &to)).await?;
         reached("move: begun");
-        ctx.runtime.close_files(self.instance).await;
+        ctx.runtime().close_files(self.instance).await;
         Ok(())
     }
 
@@ -93,7 +94,7 @@ impl OldPlace for MovingData {
         }
         if location == Location::Elsewhere && owner != Some(place.node) {
             live::discard(ctx, *instance).await?;
-            ctx.runtime.close_files(*instance).await;
+            ctx.runtime().close_files(*instance).await;
             forget(ctx, *instance).await?;
         }
         Ok(location)

@@ -26,6 +26,7 @@ use lxd_member::jobs::{Job, Undo};
 use lxd_member::operations::{NewOperation, Progress};
 use lxd_member::volume_names::instance_volume;
 use lxd_resources::model::expand::{self, Expanded};
+use lxd_resources::model::host_parts::OnHost;
 use lxd_resources::model::links;
 use lxd_resources::model::locks::{data_lock, instance_locks, place_lock};
 use lxd_resources::model::project_limits;
@@ -363,7 +364,7 @@ impl Handover<'_> {
         }
 
         let Err(error) = state::start(ctx, self.id).await else { return Ok(()) };
-        if !ctx.runtime.is_running(self.id) {
+        if !ctx.runtime().is_running(self.id) {
             ctx.db.write_idempotent(|tx| self.give_back(tx)).await?;
         }
         Err(error.prefix("The instance does not start at its new place"))

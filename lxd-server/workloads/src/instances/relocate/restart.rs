@@ -11,6 +11,7 @@ use lxd_member::error::{Error, Kind, Result};
 use lxd_member::jobs::Undo;
 use lxd_member::peers::reconnect::perform;
 use lxd_member::peers::{Method, lookup};
+use lxd_resources::model::host_parts::OnHost;
 use lxd_resources::model::locks::{instance_lock, place_lock};
 use lxd_resources::model::placement::Together;
 use lxd_resources::model::projects;
@@ -56,7 +57,7 @@ pub(super) async fn stop_group(ctx: &Context, group: &Together) -> Result<()> {
     let _withdrawn = withdrawal::before_stop(ctx, &group.ids).await;
     for id in dependencies::stop_sequence(instances) {
         state::stop_in_time(ctx, id).await?;
-        ctx.runtime.close_files(id).await;
+        ctx.runtime().close_files(id).await;
     }
     Ok(())
 }
@@ -71,7 +72,7 @@ pub(super) async fn start_moved(ctx: &Context, id: InstanceId) -> Result<()> {
             if !ctx.local.is_running(id).await? {
                 state::stop_in_time(ctx, id).await?;
             }
-            if ctx.runtime.is_running(id) || state::waits_after_move(ctx, id).await? {
+            if ctx.runtime().is_running(id) || state::waits_after_move(ctx, id).await? {
                 return Ok(());
             }
             return state::start_again(ctx, id).await;
@@ -100,7 +101,7 @@ pub(super) async fn pause_again(ctx: &Context, id: InstanceId) -> Result<()> {
 
     let _locked = ctx.jobs.lock([instance_lock(id)]).await;
     let _excluded = pause::exclude(ctx, id).await;
-    if !ctx.runtime.is_running(id) || ctx.runtime.is_frozen(id) {
+    if !ctx.runtime().is_running(id) || ctx.runtime().is_frozen(id) {
         return Ok(());
     }
     pause::control(ctx, id, Control::Freeze).await

@@ -15,6 +15,7 @@ use lxd_member::db::tables::snapshots;
 use lxd_member::error::{Error, Kind, Result};
 use lxd_member::operations::{Notes, Progress};
 use lxd_member::peers::lookup::OtherMember;
+use lxd_resources::model::host_parts::OnHost;
 use lxd_resources::model::placement::Together;
 use lxd_resources::model::{delete_protection, expand};
 use shared_api::config::start_protection;
@@ -42,7 +43,7 @@ impl Relocation<'_> {
             false => Together::alone(id),
         };
 
-        let is_running = Machine::new(&*ctx.runtime, id).is_running();
+        let is_running = Machine::new(ctx.runtime().as_ref(), id).is_running();
         Box::pin(Convoy { ctx, request: self, group: &group }.run(new)).await?;
 
         if is_running {

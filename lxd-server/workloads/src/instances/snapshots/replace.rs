@@ -19,6 +19,7 @@ use lxd_member::jobs::{Finish, Outcome};
 use lxd_member::volume_names::instance_volume;
 use lxd_resources::model::delete_protection;
 use lxd_resources::model::expand::{self, Expanded};
+use lxd_resources::model::host_parts::OnHost;
 use lxd_resources::model::placement::Together;
 use lxd_resources::model::root_disk::RootDisk;
 use serde::{Deserialize, Serialize};
@@ -136,7 +137,7 @@ impl RestoreSnapshot {
         };
         let pool = available_pool(ctx, &found).await?;
         // The file helpers of the instance would still use the old files.
-        ctx.runtime.close_files(self.instance).await;
+        ctx.runtime().close_files(self.instance).await;
         let volume = instance_volume(&found.row.project, &found.row.name);
         let id = self.snapshot.temporary();
         let replaced = volumes::replace_volume(&pool, &volume, &snapshot.name, size, None, id);

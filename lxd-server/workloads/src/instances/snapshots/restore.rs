@@ -22,6 +22,7 @@ use lxd_member::operations::{Notes, Progress};
 use lxd_member::volume_names::instance_volume;
 use lxd_resources::model::errors::host_error;
 use lxd_resources::model::expand::{self, Expanded};
+use lxd_resources::model::host_parts::OnHost;
 use lxd_resources::model::locks::{data_lock, files_lock};
 use lxd_resources::model::names::instance_url;
 use lxd_resources::model::placement::Together;
@@ -87,7 +88,7 @@ impl Restore {
         let _locked = lock_all_named(ctx, &rows).await?;
 
         let running =
-            || Vec::from_iter(group.ids.iter().copied().filter(|id| ctx.runtime.is_running(*id)));
+            || Vec::from_iter(group.ids.iter().copied().filter(|id| ctx.runtime().is_running(*id)));
         let plans = self.check(ctx, &group, &running()).await?;
         plans.warnings.iter().for_each(|text| Notes::new(progress).add(text.clone()));
 

@@ -17,6 +17,7 @@ use lxd_member::db::tables::snapshots::TakenBy;
 use lxd_member::error::{Error, Result};
 use lxd_member::tasks::Task;
 use lxd_resources::model::expand::{self, Expanded};
+use lxd_resources::model::host_parts::OnHost;
 use lxd_resources::model::placement::Together;
 use lxd_resources::model::protect;
 use shared_api::config::{Effective, setting};
@@ -113,7 +114,7 @@ async fn follow_instances(ctx: &Context, last: DateTime, now: DateTime) -> Resul
     for (instance, group) in all.iter().zip(groups) {
         let with_stopped = Effective::instance(&instance.config)
             .is_on(setting::instance::SNAPSHOTS_SCHEDULE_STOPPED);
-        let is_running = || ctx.runtime.is_running(instance.row.id);
+        let is_running = || ctx.runtime().is_running(instance.row.id);
         if schedule(&instance.config).is_due(last, now)
             && (with_stopped || is_running())
             && served.insert(group.first())

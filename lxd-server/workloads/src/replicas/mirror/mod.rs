@@ -29,6 +29,7 @@ use lxd_member::db::tables::replicas::{self, Replica};
 use lxd_member::error::{Error, ErrorContext, Result};
 use lxd_member::jobs::Object;
 use lxd_member::peers::lookup::OtherMember;
+use lxd_resources::model::host_parts::OnHost;
 use lxd_resources::pools::volume_path;
 use parking_lot::{Mutex, MutexGuard};
 use std::collections::HashMap;
@@ -79,7 +80,7 @@ impl Assurance {
 
 /// Returns whether a round can keep a replica in sync without a new link.
 pub(super) async fn is_ready(ctx: &Context, id: InstanceId, holder: MemberId) -> Result<bool> {
-    if !ctx.runtime.is_running(id) {
+    if !ctx.runtime().is_running(id) {
         return Ok(true);
     }
     let Some(mirror) = find(ctx, id) else { return Ok(false) };
@@ -98,7 +99,7 @@ pub(super) async fn attach(
     holder: &OtherMember,
 ) -> Result<Assurance> {
     let id = scope.id();
-    if !ctx.runtime.is_running(id) {
+    if !ctx.runtime().is_running(id) {
         return Ok(Assurance::Stopped);
     }
 
@@ -148,7 +149,7 @@ pub(crate) async fn before_start(ctx: &Context, id: InstanceId) -> Result<()> {
 
 /// Ends the mirror of a locked machine if it does not cover the present disks, which the machine is about to get.
 pub(crate) async fn before_change(ctx: &Context, id: InstanceId) -> Result<()> {
-    if !Machine::new(&*ctx.runtime, id).is_mirrored() {
+    if !Machine::new(ctx.runtime().as_ref(), id).is_mirrored() {
         return Ok(());
     }
 
@@ -164,7 +165,7 @@ pub(crate) async fn end(ctx: &Context, id: InstanceId) -> Result<()> {
 }
 
 async fn end_locked(ctx: &Context, id: InstanceId) -> Result<()> {
-    let machine = Machine::new(&*ctx.runtime, id);
+    let machine = Machine::new(ctx.runtime().as_ref(), id);
     let mirror = find(ctx, id);
     if mirror.is_none() && !machine.is_mirrored() {
         return Ok(());
@@ -189,7 +190,7 @@ async fn start(ctx: &Context, scope: &Scope) -> Result<Arc<Mirror>> {
     }
 
     let disks = disks(ctx, scope);
-    let socket = match Machine::new(&*ctx.runtime, id).mirror(files(&disks)).await {
+    let socket = match Machine::new(ctx.runtime().as_ref(), id).mirror(files(&disks)).await {
         Ok(socket) => socket,
         Err(error) => {
             // The request may have taken effect.
@@ -222,7 +223,7 @@ impl Mirror {
         }
 
         self.close_links();
-        if let Ok(ended) = ctx.runtime.end(self.id) {
+        if let Ok(ended) = ctx.runtime().end(self.id) {
             // A machine that keeps running has lost its mirror.
             let _ = timeout(END_DELAY, ended).await;
         }
@@ -235,7 +236,7 @@ impl Mirror {
     async fn deliver(&self, ctx: &Context, link: &Arc<Link>, batch: &[Header]) -> bool {
         let Err(error) = link.append(batch).await else { return true };
 
-        while ctx.runtime.is_running(self.id) {
+        while ctx.runtime().is_running(self.id) {
             if self.abandon(ctx, link, &error).await.is_ok() {
                 return true;
             }
@@ -265,7 +266,7 @@ impl Mirror {
             return Ok(());
         }
 
-        if ctx.runtime.is_running(id) && ctx.runtime.mark(id) != Some(Mark::Revoked) {
+        if ctx.runtime().is_running(id) && ctx.runtime().mark(id) != Some(Mark::Revoked) {
             return end_locked(ctx, id).await;
         }
         all(ctx).remove(&id);

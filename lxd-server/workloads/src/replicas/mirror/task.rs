@@ -10,6 +10,7 @@ use lxd_member::context::Context;
 use lxd_member::db::tables::replicas::Replica;
 use lxd_member::error::{Error, Result};
 use lxd_member::tasks::Task;
+use lxd_resources::model::host_parts::OnHost;
 use std::time::Duration;
 
 /// The task that releases the writes which wait for an earlier daemon, and follows changes of the replicas.
@@ -25,8 +26,8 @@ impl Task<Context> for Mirrors {
     async fn run(&mut self, ctx: &Context) -> Result<()> {
         let mut result = Ok(());
         if !self.has_taken_over {
-            let is_mirrored = |id| Machine::new(&*ctx.runtime, id).is_mirrored();
-            for running in ctx.runtime.running(&is_mirrored) {
+            let is_mirrored = |id| Machine::new(ctx.runtime().as_ref(), id).is_mirrored();
+            for running in ctx.runtime().running(&is_mirrored) {
                 result = result.and(end_inherited(ctx, running.id).await);
             }
             self.has_taken_over = result.is_ok();
@@ -67,7 +68,7 @@ async fn correct_records(ctx: &Context) -> Result<()> {
 
 fn is_bypassed(ctx: &Context, scope: &Scope, replica: &Replica) -> bool {
     let id = scope.id();
-    if !ctx.runtime.is_running(id) {
+    if !ctx.runtime().is_running(id) {
         // Another machine can use a detached volume, and then return it.
         return replica
             .volume_ids()
@@ -76,13 +77,13 @@ fn is_bypassed(ctx: &Context, scope: &Scope, replica: &Replica) -> bool {
     }
 
     find(ctx, id).is_none_or(|mirror| mirror.link(replica.node).is_none())
-        && ctx.runtime.mark(id) != Some(Mark::Revoked)
+        && ctx.runtime().mark(id) != Some(Mark::Revoked)
 }
 
 /// Removes the links without a synchronous replica, and the mirror if the machine needs none.
 async fn prune(ctx: &Context, mirror: &Mirror) -> Result<()> {
     let id = mirror.id;
-    if ctx.jobs.is_locked(&live_move_lock(id)) || !ctx.runtime.is_running(id) {
+    if ctx.jobs.is_locked(&live_move_lock(id)) || !ctx.runtime().is_running(id) {
         return Ok(());
     }
 

@@ -14,6 +14,7 @@ use host::instance::Mark;
 use host::storage::volumes::points::{Capture, Source};
 use lxd_member::db::tables::replicas::{PointContents, Replicated};
 use lxd_member::error::Result;
+use lxd_resources::model::host_parts::OnHost;
 use lxd_resources::model::locks::{instance_locks, volume_lock};
 use shared_api::config::{Devices, device};
 use shared_api::instances::identity::{BASE_IMAGE, image_keys};
@@ -127,7 +128,7 @@ impl Round<'_> {
 
         // The turn precedes the check for a stop, so `end_pauses` waits for each regular round that passes it.
         let _permit = self.wait_for(&shared::state(ctx).turns.captures).await;
-        let is_revoked = ids.iter().any(|id| ctx.runtime.mark(*id) == Some(Mark::Revoked));
+        let is_revoked = ids.iter().any(|id| ctx.runtime().mark(*id) == Some(Mark::Revoked));
         if self.occasion == Occasion::Regular && (ctx.stop.is_cancelled() || is_revoked) {
             return Err(replaced());
         }

@@ -40,6 +40,7 @@ pub use changes::blocks::ChangedRanges;
 pub use claim::{Claim, is_temporary, snapshot_names, temporary};
 pub use draft::Draft;
 pub(super) use draft::place;
+pub use host_system::volume::Volume;
 pub use live_copy::LiveCopy;
 pub(super) use points::cache;
 pub use prepared::{Prepared, prepare};
@@ -56,10 +57,9 @@ use std::io::ErrorKind;
 use std::os::unix::fs::{PermissionsExt, chown};
 use std::path::{Path, PathBuf};
 
-use base::id::{TemporaryId, VolumeId};
+use base::id::TemporaryId;
 use rustix::fs::{CWD, RenameFlags, renameat_with};
 use rustix::io::Errno;
-use serde::{Deserialize, Serialize};
 
 use self::cache::Cache;
 use super::driver;
@@ -68,56 +68,9 @@ use host_system::path::Directory;
 
 /// The directory of unfinished and deleted volumes in a pool.
 pub(super) const NEW: &str = ".new";
-/// The prefix of the copies of ISO volumes.
-const ISO_COPY: &str = "iso-";
 /// The mode of an instance's volume. Only its owner can pass through it, which a start sets to the root user of the
 /// container. Otherwise, users of the host could run set-uid programs that containers create.
 const MODE: u32 = 0o100;
-
-/// A volume in a pool.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(untagged)]
-pub enum Volume {
-    /// The volume of an instance.
-    Instance(String),
-    Custom {
-        custom: String,
-    },
-}
-
-impl Volume {
-    /// Returns a custom volume.
-    pub fn custom(project: &str, name: &str) -> Self {
-        Self::Custom { custom: format!("{project}_{name}") }
-    }
-
-    /// Returns the copy of another member's ISO volume. Its name has no underscore, unlike those of all custom volumes.
-    pub fn iso_copy(original: VolumeId) -> Self {
-        Self::Custom { custom: format!("{ISO_COPY}{original}") }
-    }
-
-    /// Returns the id of the original, if the volume is an [`Self::iso_copy`].
-    pub fn copied_iso(&self) -> Option<VolumeId> {
-        let Self::Custom { custom } = self else { return None };
-        custom.strip_prefix(ISO_COPY)?.parse().ok()
-    }
-
-    /// Returns the directory of the volume.
-    pub fn path(&self, pool: &Path) -> PathBuf {
-        match self {
-            Self::Instance(name) => pool.join("containers").entry(name),
-            Self::Custom { custom } => pool.join("custom").entry(custom),
-        }
-    }
-
-    /// Returns the directory that contains the snapshots of the volume.
-    pub fn snapshots_path(&self, pool: &Path) -> PathBuf {
-        match self {
-            Self::Instance(name) => pool.join("containers-snapshots").entry(name),
-            Self::Custom { custom } => pool.join("custom-snapshots").entry(custom),
-        }
-    }
-}
 
 /// The initial contents of a volume.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -12,6 +12,7 @@ use lxd_member::db::Tx;
 use lxd_member::db::tables::objects::{NETWORKS, POOLS};
 use lxd_member::error::{Error, Result};
 use lxd_member::peers::lookup::OtherMember;
+use lxd_resources::model::host_parts::OnHost;
 use shared_api::config::{fan, pool};
 use shared_api::paths;
 
@@ -41,7 +42,7 @@ pub async fn check(
         return Err(rejected(reason));
     }
 
-    let blueprint = Machine::new(&*ctx.runtime, id).describe().await.map_err(rejected)?;
+    let blueprint = Machine::new(ctx.runtime().as_ref(), id).describe().await.map_err(rejected)?;
     let reason: Option<String> = receiver.remote.post(paths::INTERNAL_ARRIVAL, &blueprint).await?;
     match reason {
         Some(reason) => Err(rejected(format_args!("Member \"{}\": {reason}", receiver.name))),
@@ -51,7 +52,7 @@ pub async fn check(
 
 /// Returns the reason why this member cannot continue a machine of another one.
 pub async fn check_arrival(ctx: &Context, blueprint: &Blueprint) -> Option<String> {
-    ctx.runtime.check_arrival(blueprint).await.err()
+    ctx.runtime().check_arrival(blueprint).await.err()
 }
 
 /// Returns the reason why the disks or the interfaces of a machine cannot follow it while it runs.

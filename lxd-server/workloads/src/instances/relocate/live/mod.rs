@@ -20,6 +20,7 @@ use lxd_member::db::Tx;
 use lxd_member::error::{Error, ErrorContext, Result};
 use lxd_member::jobs::Object;
 use lxd_member::operations::{Notes, Progress};
+use lxd_resources::model::host_parts::OnHost;
 use std::time::Duration;
 use tokio::io::AsyncRead;
 use tokio::time::timeout;
@@ -52,8 +53,8 @@ impl Live {
     pub fn applies(self, ctx: &Context, id: InstanceId) -> bool {
         match self {
             Self::Never => false,
-            Self::IfPossible => Machine::new(&*ctx.runtime, id).is_running(),
-            Self::Required => ctx.runtime.is_running(id),
+            Self::IfPossible => Machine::new(ctx.runtime().as_ref(), id).is_running(),
+            Self::Required => ctx.runtime().is_running(id),
         }
     }
 }
@@ -67,18 +68,18 @@ pub async fn send_memory(
     let _locked = ctx.jobs.lock([memory_lock(id)]).await;
     moves::require_open(ctx, transfer).await?;
 
-    Machine::new(&*ctx.runtime, id).leave().await.map_err(failed)
+    Machine::new(ctx.runtime().as_ref(), id).leave().await.map_err(failed)
 }
 
 /// Returns an error unless a machine has sent all of its memory. QEMU continues the guest after any failure.
 pub async fn confirm_memory(ctx: &Context, id: InstanceId) -> Result<()> {
-    Machine::new(&*ctx.runtime, id).finish_transfer().await.map_err(failed)
+    Machine::new(ctx.runtime().as_ref(), id).finish_transfer().await.map_err(failed)
 }
 
 /// Continues a machine that a closed move has left to this member.
 pub(super) async fn stay(ctx: &Context, id: InstanceId) -> Result<()> {
     let _locked = ctx.jobs.lock([memory_lock(id)]).await;
-    let machine = Machine::new(&*ctx.runtime, id);
+    let machine = Machine::new(ctx.runtime().as_ref(), id);
     if !machine.is_moving() {
         return Ok(());
     }
@@ -92,7 +93,7 @@ pub(super) async fn stay(ctx: &Context, id: InstanceId) -> Result<()> {
 
 /// Ends a machine that a closed move has given to another member.
 pub(super) async fn discard(ctx: &Context, id: InstanceId) -> Result<()> {
-    if !ctx.runtime.is_running(id) {
+    if !ctx.runtime().is_running(id) {
         return Ok(());
     }
 

@@ -18,6 +18,7 @@ use lxd_member::peers::lookup::{self, OtherMember};
 use lxd_member::peers::streams::CHUNK_BYTES;
 use lxd_resources::model::errors::host_error;
 use lxd_resources::model::expand::Expanded;
+use lxd_resources::model::host_parts::OnHost;
 use shared_api::paths;
 use std::time::Duration;
 use tokio::io::{AsyncWriteExt, BufReader};
@@ -86,14 +87,15 @@ impl Arrival<'_> {
         }
 
         let on_host = on_host(ctx, &found)?;
-        ctx.runtime.prepare(&on_host).await.map_err(host_error)?;
+        ctx.runtime().prepare(&on_host).await.map_err(host_error)?;
 
         // With this record, the machine boots if the host fails after the handover.
         ctx.local.set_running(id, true).await?;
         autorestart::arm(ctx, id);
         apply::prepare_networks(ctx, &on_host, &devices).await?;
 
-        let memory = Machine::new(&*ctx.runtime, id).arrive(&on_host, self.blueprint).await;
+        let memory =
+            Machine::new(ctx.runtime().as_ref(), id).arrive(&on_host, self.blueprint).await;
         memory.map_err(host_error)
     }
 
@@ -110,7 +112,7 @@ impl Arrival<'_> {
         let _ = to.shutdown().await;
         drop(from);
 
-        let machine = Machine::new(&*ctx.runtime, id);
+        let machine = Machine::new(ctx.runtime().as_ref(), id);
         let (sent, received) =
             tokio::join!(owner.remote.get::<()>(&path), machine.finish_transfer());
         received.and(copied).map_err(failed).and(sent)

@@ -1,8 +1,8 @@
 //! The daemon's data directory. It is created at the first start, and only one daemon uses it at a time.
 
-use crate::error::{Error, ErrorContext, Result};
 use host::instance::GUEST_API;
 use host::storage::identity;
+use lxd_member::error::{Error, ErrorContext, Result};
 use std::fs::{DirBuilder, File, TryLockError};
 use std::io::{Write, read_to_string};
 use std::os::unix::fs::DirBuilderExt;
