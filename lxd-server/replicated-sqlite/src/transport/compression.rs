@@ -11,15 +11,14 @@ use flate2::bufread::{DeflateDecoder, DeflateEncoder};
 use std::io::{Read, Result};
 use std::ops::Range;
 
-/// The frame by which a member announces that it reads compressed requests. Earlier releases ignore it. They
-/// answer a ping with its number, so no ping may have the number 0.
+/// The frame without which a member of release 0.6 does not compress its requests. No call has the number 0.
 pub(crate) const OFFER: (u64, Response) = (0, Response::Pong);
 /// Sizes in bytes at which requests are compressed. Smaller ones fit into two packets, and larger ones would occupy the
 /// thread for too long.
 const SIZES: Range<usize> = 2_800..(1 << 20);
 const LEVEL: Compression = Compression::new(3);
 
-/// Returns a request in the form in which it is sent to a member that has made the [`OFFER`].
+/// Returns a request in the form in which it is sent.
 pub(super) fn pack(request: Request) -> Request {
     let Request::Submit(batch) = &request else { return request };
     let size: usize = batch.iter().map(|submission| submission.transcript.size()).sum();

@@ -165,11 +165,7 @@ impl Link {
                 answers.replaces_ping.store(true, Ordering::Relaxed);
             }
 
-            let request = match answers.reads_compressed.load(Ordering::Relaxed) {
-                true => compression::pack(request),
-                false => request,
-            };
-            ticket.sender().send(request).await.map_err(|()| self.loss())?;
+            ticket.sender().send(compression::pack(request)).await.map_err(|()| self.loss())?;
             ticket.next().await.ok_or_else(|| self.loss())
         };
         timeout(self.pace.extend(ttl), exchange).await.unwrap_or(Err(Lost::Silent))
@@ -283,10 +279,6 @@ impl Link {
                     self.set_report(Report { problem, removed: false });
                     continue;
                 }
-                Response::Pong if number == compression::OFFER.0 => {
-                    answers.reads_compressed.store(true, Ordering::Relaxed);
-                    continue;
-                }
                 response => response,
             };
             let caller = answers.open.lock().as_ref().and_then(|open| open.get(&number).cloned());
@@ -353,8 +345,6 @@ struct Answers {
     measured: Mutex<Option<(u64, Instant)>>,
     /// Whether a call that measures the round trip has been sent since the last time for a ping.
     replaces_ping: AtomicBool,
-    /// Whether the other member has offered to read compressed requests.
-    reads_compressed: AtomicBool,
 }
 
 impl Answers {
