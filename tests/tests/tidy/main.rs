@@ -5,6 +5,7 @@ mod access;
 mod bindings;
 mod defaults;
 mod errors;
+mod features;
 mod files;
 mod floors;
 mod guides;
