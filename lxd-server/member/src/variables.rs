@@ -23,9 +23,8 @@ pub fn web_interface() -> Option<PathBuf> {
 }
 
 /// Returns the failpoint at which the daemon kills itself: `LXD_FAIL_AT`, only in debug builds.
-#[cfg(debug_assertions)]
 pub fn fail_at() -> Option<String> {
-    std::env::var("LXD_FAIL_AT").ok()
+    std::env::var("LXD_FAIL_AT").ok().filter(|_| cfg!(debug_assertions))
 }
 
 /// Returns whether the daemon acts as the next release: `LXD_NEXT_RELEASE`, only in debug builds.

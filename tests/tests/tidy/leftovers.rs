@@ -78,6 +78,28 @@ pub(crate) fn empty_outputs(files: &[File]) -> Vec<String> {
     violations
 }
 
+/// Rejects attributes that make the code depend on the profile, because the gate only compiles debug builds.
+pub(crate) fn profiles(files: &[File]) -> Vec<String> {
+    let name = concat!("debug_", "assertions");
+    let mut violations = Vec::new();
+    for file in files.iter().filter(|file| file.is_rust()) {
+        for (index, line) in file.text.lines().enumerate() {
+            if line.replace(&format!("cfg!({name})"), "").contains(name) {
+                violations.push(format!("{}:{}: use cfg!({name})", file.path, index + 1));
+            }
+        }
+    }
+    violations
+}
+
+#[test]
+fn code_that_only_one_profile_compiles_is_rejected() {
+    for (line, violations) in [("#[cfg(NAME)]", 1), ("#[cfg(not(NAME))]", 1), ("cfg!(NAME)", 0)] {
+        let line = line.replace("NAME", concat!("debug_", "assertions"));
+        crate::check(profiles, "lxd-server/src/x.rs", &line, violations);
+    }
+}
+
 #[test]
 fn tests_for_an_empty_output_are_rejected() {
     use crate::check;

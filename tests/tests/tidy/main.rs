@@ -56,6 +56,7 @@ fn the_repository_is_tidy() {
         leftovers::sleeps,
         leftovers::clocks,
         leftovers::empty_outputs,
+        leftovers::profiles,
         links::links,
         names::drivers,
         packages::installed,

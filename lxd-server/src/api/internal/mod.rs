@@ -13,7 +13,6 @@ mod requests;
 mod shutdown;
 mod sql;
 mod streams;
-#[cfg(debug_assertions)]
 mod testing;
 mod usage;
 
@@ -48,7 +47,5 @@ pub(super) fn routes() -> Router {
         .route(paths::INTERNAL_STREAM, stream.needs(Action::Coordinate))
         .route(paths::INTERNAL_USAGE, usage.needs(Action::Coordinate))
         .merge(cluster::routes());
-    #[cfg(debug_assertions)]
-    let routes = routes.merge(testing::routes());
-    routes
+    if cfg!(debug_assertions) { routes.merge(testing::routes()) } else { routes }
 }
