@@ -26,9 +26,9 @@ nextest() {
     cargo nextest run --locked --workspace "$@"
 }
 
-# hosts [OPTION…]: runs the tests that suites.txt lists for the present suite.
+# hosts [OPTION…]: runs the tests that suites.txt lists for the present suite, with the real timers.
 hosts() {
-    nextest --test hosts --filterset "test(/$SUITE_TESTS/)" "$@"
+    LXD_TIMER_SCALE=1 nextest --test hosts --filterset "test(/$SUITE_TESTS/)" "$@"
 }
 
 # Provides target/offsite/bin/rclone. Debian's has no S3 server, so unless a newer one is in PATH, micromamba installs it.

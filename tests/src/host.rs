@@ -16,7 +16,7 @@ use nix::sys::signal::{Signal, kill};
 use crate::{
     flavour::Flavour,
     namespace::{Life, Namespace, pid},
-    program,
+    program, timers,
 };
 
 /// The value of LXD_DIR on every host; each has a private `/run`.
@@ -232,6 +232,7 @@ impl Host {
             .env("HOME", self.folder.join("home"))
             .env("LXD_DIR", DATA)
             .env("LXD_SHARED_DISK", &self.folder)
+            .envs(timers::variable())
             .env("LANG", "C.UTF-8")
             .env("RUST_BACKTRACE", "1");
         Ok(command)

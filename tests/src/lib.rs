@@ -33,4 +33,5 @@ pub mod releases;
 pub mod sites;
 pub mod tasks;
 pub mod terminal;
+pub mod timers;
 pub mod wait;

@@ -5,3 +5,4 @@ pub mod clock;
 pub mod failpoint;
 pub mod id;
 pub mod limits;
+pub mod timers;

@@ -2,6 +2,7 @@
 
 #![allow(clippy::disallowed_methods, reason = "only this file reads the environment")]
 
+use std::num::NonZeroU32;
 use std::path::PathBuf;
 
 /// Returns the daemon's data directory: `LXD_DIR`, or `/var/lib/lxd` by default.
@@ -25,6 +26,11 @@ pub fn web_interface() -> Option<PathBuf> {
 /// Returns the failpoint at which the daemon kills itself: `LXD_FAIL_AT`, only in debug builds.
 pub fn fail_at() -> Option<String> {
     std::env::var("LXD_FAIL_AT").ok().filter(|_| cfg!(debug_assertions))
+}
+
+/// Returns the number by which the daemon divides its waits: `LXD_TIMER_SCALE`, only in debug builds.
+pub fn timer_scale() -> Option<NonZeroU32> {
+    std::env::var("LXD_TIMER_SCALE").ok().filter(|_| cfg!(debug_assertions))?.parse().ok()
 }
 
 /// Returns whether the daemon acts as the next release: `LXD_NEXT_RELEASE`, only in debug builds.

@@ -39,6 +39,7 @@ fn wait_for_plan(client: &Client, member: &str, starts: &[bool]) {
 
 #[test]
 fn a_replica_starts_and_the_former_owner_delivers_its_newer_data() -> Outcome {
+    member::keep_real_timers();
     let [mut one, two, three] = cluster()?;
     launch_with_volume(&one, "node1", replicated(1, "automatic"))?;
     wait_until_guarded(&one, "web");

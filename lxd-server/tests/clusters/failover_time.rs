@@ -13,6 +13,7 @@ const KEY: &str = "cluster.failover_time";
 
 /// Returns a cluster whose first member guards `web`.
 fn protected() -> Outcome<[Member; 3]> {
+    member::keep_real_timers();
     let all = cluster()?;
     all[0].on("node1").launch("web", replicated(1, "automatic"))?;
     wait_until_guarded(&all[0], "web");

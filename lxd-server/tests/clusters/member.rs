@@ -2,6 +2,7 @@
 
 use std::fmt::Debug;
 use std::fs;
+use std::num::NonZeroU32;
 use std::ops::Deref;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -21,6 +22,8 @@ use lxd_server::daemon::{self, StopReason};
 
 /// A directory in memory, in which writes do not wait for a disk.
 const MEMORY: &str = "/dev/shm";
+const PAUSE_MIN: Duration = Duration::from_millis(10);
+const PAUSE_MAX: Duration = Duration::from_millis(250);
 
 /// A host with its daemon. It is also an administrator's client of that daemon.
 pub(super) struct Member {
@@ -65,17 +68,23 @@ pub(crate) fn loopback() -> String {
     format!("127.{a}.{b}.{c}:{}", PORT.fetch_add(1, Ordering::Relaxed))
 }
 
-/// Waits until a value is the expected one.
+/// Lets the daemons of this test wait as long as those of a release. It must precede [`cluster`].
+pub(super) fn keep_real_timers() {
+    base::timers::set_scale(NonZeroU32::MIN);
+}
+
+/// Waits until a value is the expected one. The pauses grow, because the reads of a long wait would otherwise take more of
+/// the processors than the rest of the test.
 #[track_caller]
 pub(super) fn wait_until_eq<T: PartialEq<U> + Debug, U: Debug>(read: impl Fn() -> T, expected: U) {
-    let deadline = Instant::now() + LIMIT;
+    let start = Instant::now();
     loop {
         let found = read();
         if found == expected {
             return;
         }
-        assert!(Instant::now() < deadline, "{found:?} does not become {expected:?}");
-        std::thread::sleep(Duration::from_millis(10));
+        assert!(start.elapsed() < LIMIT, "{found:?} does not become {expected:?}");
+        std::thread::sleep((start.elapsed() / 4).clamp(PAUSE_MIN, PAUSE_MAX));
     }
 }
 

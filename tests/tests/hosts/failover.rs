@@ -11,6 +11,7 @@ use tests::{
         records::{self, FILE, Recorder},
     },
     host::Host,
+    timers::keep_real_timers,
     wait::wait_until,
 };
 
@@ -27,6 +28,7 @@ const TOKEN_RING: &str = "mkdir /ring; cd /ring; mkdir $(seq 0 999); touch 0/tok
 
 #[test]
 fn an_instance_survives_a_power_loss_and_keeps_its_newer_data() -> Result<()> {
+    keep_real_timers();
     let mut site = Site::form("failover-power", 3, Driver::Btrfs)?;
     site.create(0, "web", "httpd -p 80 -h /srv")?;
     site.host(0).sh("lxc storage volume create fast data --target node1

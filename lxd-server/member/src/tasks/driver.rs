@@ -4,6 +4,7 @@ use super::{LastRun, Task};
 use crate::error::{Error, Kind, Result};
 use base::backoff::Backoff;
 use base::clock;
+use base::timers::scaled;
 use futures::FutureExt;
 use shared_api::tasks::TaskStatus;
 use std::any::Any;
@@ -99,7 +100,7 @@ impl Slot {
     }
 
     async fn wait_until_due<C: Sync, T: Task<C>>(&self, ctx: &C, task: &mut T, last: LastRun) {
-        let retry = last.failure.and(T::RETRY);
+        let retry = last.failure.and(T::RETRY).map(scaled);
         let now = Instant::now();
         let due = retry.map(|pause| now + pause).or(T::PERIOD.map(|period| self.end(now, period)));
         tokio::select! {

@@ -6,6 +6,7 @@ use super::situation::{Open, Situation};
 use base::clock;
 use base::id::NotificationTargetId;
 use base::limits::{NOTIFICATION_ALERTS_MAX, NOTIFICATION_HOLD_MAX};
+use base::timers::scaled;
 use lxd_member::context::Context;
 use lxd_member::db::Status;
 use lxd_member::db::tables::notification_targets::Target;
@@ -98,7 +99,7 @@ impl Window {
         }
 
         let is_settled =
-            self.unsettled.is_none_or(|last| seen.at - last > SETTLING.min(filter.delay));
+            self.unsettled.is_none_or(|last| seen.at - last > scaled(SETTLING).min(filter.delay));
         if is_settled || age > NOTIFICATION_HOLD_MAX {
             return Some(news);
         }

@@ -8,6 +8,7 @@ use shared_api::health::Code;
 #[test]
 fn a_duration_is_stored_as_written_and_has_the_effect_of_its_number() -> Outcome {
     const KEY: &str = "cluster.failover_time";
+    crate::member::keep_real_timers();
     let [one] = cluster()?;
     let timing = || one.block_on(one.ctx().db.read(Terms::read)).unwrap().timing;
 

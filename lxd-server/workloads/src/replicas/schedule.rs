@@ -7,6 +7,7 @@ use super::shared;
 use super::{group, holders, mirror, replica_locks};
 use base::backoff::Backoff;
 use base::id::{InstanceId, MemberId};
+use base::timers::scaled;
 use futures::FutureExt;
 use futures::future::join_all;
 use host::instance::Mark;
@@ -117,7 +118,7 @@ impl Rounds {
     /// Chooses the holders again if the instances have changed or the latest choice is too old.
     async fn assign(&mut self, ctx: &Context) -> Result<()> {
         if let Some(last) = &self.assigned
-            && last.at.elapsed() < ASSIGNMENT
+            && last.at.elapsed() < scaled(ASSIGNMENT)
             && ctx.db.is_current(&last.revision)
         {
             return Ok(());

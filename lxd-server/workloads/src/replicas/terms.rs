@@ -1,5 +1,6 @@
 //! The terms of leases, which follow from `cluster.failover_time`, `cluster.healing_threshold` and a suspension.
 
+use base::timers::scaled;
 use jiff::Timestamp;
 use lxd_member::db::Tx;
 use lxd_member::db::tables::{config, leases};
@@ -18,9 +19,10 @@ pub struct Terms {
 impl Terms {
     pub fn read(tx: &mut Tx<'_>) -> Result<Self> {
         let keys = config::all(tx)?;
-        let seconds = |key| Duration::from_secs(Effective::server(&keys).parsed(key));
+        let seconds = |key| scaled(Duration::from_secs(Effective::server(&keys).parsed(key)));
 
-        let mut timing = Timing::new(seconds(setting::server::CLUSTER_FAILOVER_TIME));
+        let mut timing =
+            Timing::new(seconds(setting::server::CLUSTER_FAILOVER_TIME).max(Timing::MIN));
 
         let threshold = seconds(setting::server::CLUSTER_HEALING_THRESHOLD)
             .saturating_sub(with_margin(timing.lease));

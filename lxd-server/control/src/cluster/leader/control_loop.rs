@@ -9,6 +9,7 @@ use super::{shutdown, upgrade};
 use crate::cluster;
 use base::clock;
 use base::id::MemberId;
+use base::timers::scaled;
 use futures::FutureExt;
 use jiff::Timestamp;
 use lxd_member::context::Context;
@@ -229,7 +230,7 @@ async fn update_online_state(
 ) -> Result<bool> {
     let threshold =
         Effective::server(&stored.settings).parsed(setting::server::CLUSTER_OFFLINE_THRESHOLD);
-    let threshold = Duration::from_secs(threshold);
+    let threshold = scaled(Duration::from_secs(threshold));
     // Joins have a separate timeout. A member that waits for a new replica cannot respond either.
     let replica = ctx.db.replica();
     let is_monitored = |member: &&Member| {

@@ -7,6 +7,7 @@ use super::{Request, cold_start};
 use crate::protection::failover;
 use crate::protection::shared;
 use base::id::MemberId;
+use base::timers::scaled;
 use futures::FutureExt;
 use lxd_member::context::Context;
 use lxd_member::db::Tx;
@@ -126,7 +127,7 @@ impl Watch {
                         error.chain()
                     );
                 }
-                sleep(RETRY).await;
+                sleep(scaled(RETRY)).await;
             };
             self.attempt = Some(AbortOnDropHandle::new(tokio::spawn(attempt.boxed())));
         }

@@ -4,6 +4,7 @@
 //! after it went down. Witnesses do not count, because they often have another source of power.
 
 use base::id::MemberId;
+use base::timers::scaled;
 use futures::FutureExt;
 use futures::future::{BoxFuture, join_all};
 use lxd_member::access::Caller;
@@ -57,7 +58,7 @@ async fn postpone<'a>(
     is_awaited: impl Fn() -> BoxFuture<'a, Result<bool>>,
 ) -> Result<()> {
     while since.elapsed() < WAIT_MAX && is_awaited().await? {
-        sleep(PAUSE).await;
+        sleep(scaled(PAUSE)).await;
     }
     Ok(())
 }

@@ -19,6 +19,7 @@ pub(super) mod voluntary;
 use super::plan::{self, IfTied, Step, Successor};
 use base::id::{InstanceId, MemberId};
 use base::limits::TAKEOVERS_MAX;
+use base::timers::scaled;
 use futures::future::BoxFuture;
 use futures::{FutureExt, StreamExt, stream};
 use lxd_member::context::Context;
@@ -245,7 +246,7 @@ pub(crate) async fn fence(
     if has_lease && fence.bound() > usual && long_lease == LongLease::Reject {
         return Err(Error::conflict(long_lease_of(&member.name)));
     }
-    let fence = fence.assume_at_most(if has_lease { usual } else { LEASE }).wait().await;
+    let fence = fence.assume_at_most(if has_lease { usual } else { scaled(LEASE) }).wait().await;
 
     let is_back = lookup::answering(ctx).await?.iter().any(|other| other.id == member.id);
     if is_back || !ctx.db.read(|tx| Ok(fence.holds(tx)?)).await? {

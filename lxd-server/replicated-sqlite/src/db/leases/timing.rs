@@ -25,7 +25,10 @@ pub struct Timing {
 }
 
 impl Timing {
-    /// Divides the time from the last renewal to the takeover, which is at least 5 seconds.
+    /// The shortest time from the last renewal to the takeover.
+    pub const MIN: Duration = Duration::from_secs(5);
+
+    /// Divides the time from the last renewal to the takeover, which is at least [`Self::MIN`].
     #[must_use]
     pub fn new(total: Duration) -> Self {
         // A short time mostly goes to the lease, which has to outlast the election of a leader.

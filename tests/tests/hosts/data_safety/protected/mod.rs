@@ -21,7 +21,7 @@ use std::{collections::BTreeMap, thread};
 
 use anyhow::{Context, Result, ensure};
 use parking_lot::Mutex;
-use tests::history::random::Random;
+use tests::{history::random::Random, timers::keep_real_timers};
 
 use model::Guest;
 use outage::Outage;
@@ -50,6 +50,9 @@ fn overlapping_steps_copy_the_files_of_one_moment() -> Result<()> {
 }
 
 fn run(guest: Guest, course: Course) -> Result<()> {
+    // The steps keep the cores so busy that shorter leases would end.
+    keep_real_timers();
+
     let first = setting("MODEL_SEED", 0)?;
     let seeds = Vec::from_iter(first..first + setting("MODEL_SEQUENCES", 3)?);
     let clusters = setting("MODEL_CLUSTERS", 1)?;
