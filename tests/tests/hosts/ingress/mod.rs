@@ -3,3 +3,4 @@
 mod certificates;
 mod serving;
 mod slow;
+mod updates;

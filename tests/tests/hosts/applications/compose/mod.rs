@@ -1,5 +1,7 @@
 //! `lxc compose` with small images. The steps are the functions of `steps.sh`.
 
+mod commands;
+mod life;
 mod logs;
 
 use std::io::{BufRead, BufReader};

@@ -1,8 +1,6 @@
 //! The suite `applications`, whose images contain servers from Debian.
 
 mod builds;
-mod commands;
-mod compose;
 mod docker;
 mod networks;
 mod protection;

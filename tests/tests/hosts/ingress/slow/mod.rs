@@ -5,4 +5,3 @@ mod labels;
 mod manual;
 mod moves;
 mod serving;
-mod updates;

@@ -1,5 +1,5 @@
 # The steps of the tests of updates and copies, in the directory of the stack `shop`.
-. "$0/../../checks.sh"
+. "$0/../checks.sh"
 WAIT=60
 mkdir -p ~/shop
 cd ~/shop || exit

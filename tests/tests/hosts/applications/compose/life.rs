@@ -3,7 +3,7 @@
 use anyhow::{Result, bail};
 use tests::{flavour::Flavour, host::Host, rack::Rack};
 
-use crate::applications::compose::Scene;
+use super::Scene;
 
 #[test]
 fn updates_rollbacks_and_down_keep_the_data() -> Result<()> {

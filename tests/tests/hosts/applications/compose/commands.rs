@@ -1,8 +1,8 @@
-//! The commands of Docker's users, and commands that meet each other. The steps are in `compose/commands.sh`.
+//! The commands of Docker's users, and commands that meet each other. The steps are in `commands.sh`.
 
 use anyhow::Result;
 
-use crate::applications::compose::Scene;
+use super::Scene;
 
 fn run(scene: &Scene, steps: &str) -> Result<()> {
     scene.run(&format!(r#". "$0/commands.sh"; {steps}"#))

@@ -118,6 +118,6 @@ fn run(scene: &Scene, steps: &str) -> Result<()> {
     let host = scene.member(0);
     let mut bash = host.command("/bin/bash")?;
     bash.args(["-c", &format!(r#". "$0/updates.sh"; {steps}"#)]);
-    bash.arg(flavour::workspace().join("tests/tests/hosts/ingress/slow"));
+    bash.arg(flavour::workspace().join("tests/tests/hosts/ingress"));
     host.stdout(bash.env("REGISTRY", scene.registry.url()), "").map(drop)
 }
