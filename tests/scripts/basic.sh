@@ -17,15 +17,17 @@ SECONDS=0
 cargo test "${targets[@]}" --no-run
 built=$SECONDS
 
-RESULTS=$(mktemp)
-trap 'rm "$RESULTS"' EXIT
+QUEUE=$(mktemp --directory)
+export QUEUE
+trap 'rm -r "$QUEUE"' EXIT
+SKIPPED=$(pattern skip) ON_HOSTS=$(pattern host) cargo test --quiet "${targets[@]}" \
+    --config "target.'cfg(unix)'.runner=['$here/scripts/runner.sh', '--collect']"
 status=0
-RESULTS=$RESULTS SKIPPED=$(pattern skip) ON_HOSTS=$(pattern host) cargo test "${targets[@]}" --no-fail-fast \
-    --config "target.'cfg(unix)'.runner=['$here/scripts/runner.sh']" || status=1
+tests/scripts/runner.sh || status=1
 
 echo
-grep ^FAILED "$RESULTS" || :
-echo "$(grep -c ^passed "$RESULTS") of $(wc -l <"$RESULTS") tests passed." \
+grep ^FAILED "$QUEUE/results" || :
+echo "$(grep -c ^passed "$QUEUE/results") of $(wc -l <"$QUEUE/results") tests passed." \
     "The build took $built s, and the tests $((SECONDS - built)) s."
 if [ -n "$missing" ]; then
     echo "These tests on simulated hosts were skipped, because they need $missing:"

@@ -84,13 +84,16 @@ fn a_suite_is_affected_until_it_passes_on_its_present_folders() {
 fn the_runner_selects_tests_and_reports_their_failures() {
     let script = r#"
         work=$(mktemp -d); trap 'rm -rf "$work"' EXIT; cd "$work"
-        echo '[ "$1" != --list ] || printf "%s: test\n" bad good slow; [ "$2" != bad ]' | tee unit-1 >hosts-1
-        chmod +x unit-1 hosts-1
+        mkdir package; export QUEUE=$work
+        echo '[ "$1" != --list ] || exec printf "%s: test\n" bad good slow
+            [ "$2 $FROM_CARGO ${PWD##*/}" = "good $0 package" ]' | tee package/unit-1 >package/hosts-1
+        chmod +x package/*
 
-        for program in unit-1 hosts-1; do
-            RESULTS=results SKIPPED=slow ON_HOSTS=good "$0/scripts/runner.sh" ./$program >&2 || echo failure
-            awk '{ print $4, $1 }' results | sort; rm results
-        done"#;
+        for program in ./unit-1 ./hosts-1; do
+            (cd package; FROM_CARGO=$program SKIPPED=slow ON_HOSTS=good "$0/scripts/runner.sh" --collect $program)
+        done
+        "$0/scripts/runner.sh" >&2 || echo failure
+        awk '{ print $4, $1 }' results | sort"#;
 
     assert_prints(script, "failure\nbad FAILED\ngood passed\ngood passed\n");
 }
