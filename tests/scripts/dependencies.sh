@@ -1,18 +1,23 @@
 #!/bin/bash
-# Checks the rules of deny.toml. If a check is impossible on this machine, the script still succeeds, and prints one line
-# that names the check and the reason. All other output goes to stderr.
+# dependencies.sh [--complete]: checks the rules of deny.toml. If a check is impossible on this machine, the script prints
+# one line with the reason, and only fails with --complete. All other output goes to stderr.
 . "$(dirname "$(readlink -f "$0")")/common.sh"
 exec 3>&1 >&2
+mode=${1-}
+
+end_incomplete() {
+    echo "$1" >&3
+    [ "$mode" != --complete ]
+    exit
+}
 
 # Compiling cargo-deny would take many minutes, so only a prebuilt one is installed. tidy checks the most important bans.
 PATH=$PATH:$target/cargo-deny/bin
 if ! command -v cargo-deny >/dev/null; then
     if ! command -v micromamba >/dev/null; then
-        echo "nothing was checked, because neither cargo-deny nor micromamba is in PATH" >&3
-        exit
+        end_incomplete "nothing was checked, because neither cargo-deny nor micromamba is in PATH"
     elif ! micromamba create --yes --quiet --prefix "$target/cargo-deny" --override-channels --channel conda-forge cargo-deny; then
-        echo "nothing was checked, because micromamba could not install cargo-deny" >&3
-        exit
+        end_incomplete "nothing was checked, because micromamba could not install cargo-deny"
     fi
 fi
 
@@ -23,8 +28,7 @@ options=(--locked)
 omitted=
 if ! GIT_TERMINAL_PROMPT=0 timeout 10 git ls-remote https://github.com/RustSec/advisory-db HEAD >/dev/null; then
     if ! compgen -G "${CARGO_HOME:-$HOME/.cargo}/advisory-dbs/advisory-db-*/.git" >/dev/null; then
-        echo "advisories and yanked crates were not checked, because the database of advisories is unreachable" >&3
-        exit
+        end_incomplete "advisories and yanked crates were not checked, because the database of advisories is unreachable"
     fi
     options+=(--offline)
     omitted="advisories were only checked against a cached copy, because their database is unreachable"
@@ -36,4 +40,4 @@ if ! CARGO_NET_RETRY=1 timeout 60 cargo update --dry-run --quiet; then
 fi
 
 cargo-deny "${options[@]}" check --deny index-failure advisories
-[ -z "$omitted" ] || echo "$omitted" >&3
+[ -z "$omitted" ] || end_incomplete "$omitted"
