@@ -18,12 +18,17 @@ fn main() {
         // Linkers that do not know the option ignore it.
         println!("cargo::rustc-link-arg-bins=-Wl,-z,pack-relative-relocs");
     }
+    let is_release = env::var("PROFILE").is_ok_and(|profile| profile == "release");
+    if !is_release {
+        // The tests start these programs thousands of times, and relocating a debug build takes most of each start.
+        println!("cargo::rustc-link-arg-bins=-no-pie");
+    }
     if env::var("CARGO_PKG_NAME").is_ok_and(|name| name == "lxd-server") {
         link_agent();
     }
 
     // Each run of this script compiles the package's library again, so builds for development do not follow commits.
-    if env::var("PROFILE").is_ok_and(|profile| profile == "release") || is_cargo_checkout() {
+    if is_release || is_cargo_checkout() {
         export_commit();
     }
 }
