@@ -16,6 +16,7 @@ use std::{
 use anyhow::{Context, Result, ensure};
 use futures::{SinkExt, StreamExt};
 use reqwest::{Certificate, Client, Method, Upgraded, Url, redirect::Policy};
+use rustix::{process::setpriority_process, thread::gettid};
 use tokio::{runtime, task::JoinSet, time};
 use tokio_tungstenite::{WebSocketStream, tungstenite::Message};
 
@@ -32,6 +33,9 @@ const CONNECT_EVERY: u64 = 9;
 const MESSAGE_PERIOD: Duration = Duration::from_millis(200);
 /// The time after which a request or a message counts as failed.
 const LIMIT: Duration = Duration::from_secs(45);
+/// The priority of the client, which stands for another machine. Daemons have ten times the usual weight, so on a busy
+/// machine it would otherwise open connections and send their requests too late.
+const NICENESS: i32 = -15;
 
 /// 200 requests a second to the image [`web`], with HTTP/1.1. No request is repeated.
 #[derive(Clone, Debug)]
@@ -92,6 +96,7 @@ impl Traffic {
         thread::scope(|scope| {
             let client = scope.spawn(move || {
                 Namespace::existing(self.network).enter_network(|| {
+                    setpriority_process(Some(gettid()), NICENESS).context("raise the priority")?;
                     let runtime = runtime::Builder::new_current_thread().enable_all().build()?;
                     runtime.block_on(self.run(ready, is_done))
                 })
