@@ -5,7 +5,7 @@ set -eu
 
 # The tests spend most of their time in these libraries. Unlike the settings in Cargo.toml, this does not also optimise the
 # tests and programs of their packages, nor slow down the builds of the demo and of an edit.
-hot='containers|host_data|host_network|lxd_control|lxd_member|lxd_resources|lxd_server|lxd_workloads|shared_api'
+hot='host_data|lxd_member|lxd_resources|lxd_server|shared_api'
 optimisation=()
 if [[ "$*" =~ --crate-name\ ($hot)\ .*--crate-type\ lib\  ]]; then
     optimisation=(-Copt-level=1 -Ccodegen-units=1 -Cdebug-assertions)

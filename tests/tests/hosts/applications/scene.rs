@@ -14,7 +14,7 @@ const LIMIT: Duration = Duration::from_secs(60);
 /// Creates the files of an image with BusyBox, the user `app`, and its directory `/data`.
 const FILES: &str = r#"rm -rf image; mkdir -p image/rootfs; cd image/rootfs
     mkdir -p bin etc data/sub tmp; chmod 1777 tmp
-    cp /bin/busybox bin; for name in $(bin/busybox --list); do [ -e bin/$name ] || ln -s busybox bin/$name; done
+    cp /bin/busybox bin; chroot . /bin/busybox --install -s /bin
     printf 'root:x:0:0::/root:/bin/sh\napp:x:70:71::/srv/app:/bin/sh\n' >etc/passwd
     printf 'root:x:0:\napp:x:71:\nssl:x:101:app\n' >etc/group
     ln -s ../run/missing etc/resolv.conf
