@@ -99,6 +99,24 @@ fn the_runner_selects_tests_and_reports_their_failures() {
 }
 
 #[test]
+fn the_build_of_the_gate_rejects_lints_and_broken_documentation() {
+    let script = r#"
+        work=$(mktemp -d); trap 'rm -rf "$work"' EXIT; cd "$work"
+        mkdir src; printf '[package]\nname = "example"\nedition = "2024"\n' >Cargo.toml
+        echo 'disallowed-methods = ["std::process::id"]' >clippy.toml
+
+        for code in '' 'pub fn f() -> u32 { std::process::id() }' '#[test] fn f() { return; }' \
+            '/** [missing] */ fn _private() {}'; do
+            echo "$code" >src/lib.rs
+            RUSTC_WORKSPACE_WRAPPER=$0/scripts/rustc.sh cargo build --all-targets 2>log && echo accepted
+            grep -Eo 'disallowed method|unneeded .return|unresolved link' log | uniq
+            rm -r target
+        done"#;
+
+    assert_prints(script, "accepted\ndisallowed method\nunneeded `return\nunresolved link\n");
+}
+
+#[test]
 fn concurrent_suites_build_a_shared_image_once() {
     let script = r#"
         here=$(mktemp -d); trap 'rm -rf "$here"' EXIT; cd "$here"
