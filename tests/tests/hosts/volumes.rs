@@ -355,7 +355,7 @@ fn relay(near: &Host, lxd: &Host) -> Result<()> {
     // LXD's client needs the migration protocol for that, and keeps the original if it fails.
     let debian = |line: &str| volume(near, Flavour::Debian, line);
     refused(debian("move lxd:local/data local:local/sent"), "LXD's migration protocol")?;
-    ensure!(debian("move local/data lxd:local/sent").is_err());
+    refused(debian("move local/data lxd:local/sent"), "Missing fs secret")?;
     refused(debian("move local/data lxd:local/pushed --mode push"), "LXD's migration protocol")?;
     own("show local data").map(drop)
 }

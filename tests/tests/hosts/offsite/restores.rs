@@ -249,7 +249,8 @@ fn replace(scene: &Scene, driver: Driver) -> Result<()> {
     scene.run(0, "echo former >linked; ln -f linked twin")?;
     for destination in ["large", "linked", "- >/dev/null"] {
         let downloaded = scene.run(0, &format!("{restore} --file /large {destination}"));
-        ensure!(downloaded.is_err(), "damaged data was downloaded to {destination}");
+        // The server has begun its response when it finds the damage, and can only abort it.
+        failure(downloaded, "The connection was lost")?;
     }
     ensure!(scene.run(0, "test ! -e large; cat linked")? == "former\n");
     scene.wait_inventory(&before)?;

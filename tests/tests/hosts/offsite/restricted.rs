@@ -197,7 +197,8 @@ fn reject_foreign(scene: &Scene) -> Result<()> {
     ] {
         let body = json!({"source": source, "name": "taken"});
         let restored = wait(host, post(host, "/restore?project=p", body.clone())?);
-        ensure!(restored.is_err(), "{source} was restored");
+        let is_database = source["type"] == "database";
+        refused(restored, if is_database { "lxd cluster restore" } else { "No backup of" })?;
         for path in ["/files?project=p", "/download?project=p"] {
             let reply = post(host, path, body.clone())?;
             ensure!((400..500).contains(&reply.status), "{path}, {source}: {reply:?}");
