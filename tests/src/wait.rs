@@ -8,7 +8,7 @@ use std::{
 use anyhow::{Result, bail};
 
 const PAUSE_MIN: Duration = Duration::from_millis(10);
-const PAUSE_MAX: Duration = Duration::from_millis(500);
+const PAUSE_MAX: Duration = Duration::from_millis(250);
 
 /// Polls until `condition` returns a value. Fails after `limit` with `what` in the error.
 ///
@@ -21,7 +21,7 @@ pub fn wait_until<T>(
     wait_until_with_pauses(
         what,
         limit,
-        |waited| (waited / 4).clamp(PAUSE_MIN, PAUSE_MAX),
+        |waited| (waited / 10).clamp(PAUSE_MIN, PAUSE_MAX),
         condition,
     )
 }
